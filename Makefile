@@ -81,7 +81,9 @@ check: lint ## format, lints, docs, tests
 # Lints another workspace with the profile of this one, so that both share the checks of their dependencies.
 CLIPPY_OTHER = cargo clippy --config Cargo.toml --target-dir $(TARGET_DIR) --manifest-path
 
-lint: setup lint-python lint-simulation $(addprefix lint-,$(or $(ALSO),docs fuzz libraries)) ## format, lints and docs
+ALSO := docs fuzz libraries
+
+lint: setup lint-python lint-simulation $(ALSO:%=lint-%) ## format, lints and docs; ALSO= for the workspace alone
 	cargo fmt --all --check
 	cargo fmt --manifest-path tests/fuzz/Cargo.toml --check
 	cargo fmt --manifest-path benches/libraries/Cargo.toml --check

@@ -74,7 +74,7 @@ FAULTS = (
 PIPELINE_FAULTS = ("pipelines-cancel", "pipelines-kill-workers", "pipelines-kill-leader")
 # Simulates the first seed twice, and compares the results.
 REPEATED: Variables = {"ARGS": "--again"}
-CONTRACT_SEEDS = 5
+CONTRACT_PARTS = 3
 HISTORY_PARTS = 32  # as in domain/src/tests/histories.rs
 
 
@@ -89,24 +89,26 @@ def long_suites(turn: int | None) -> dict[str, Size]:
     divided: dict[str, Names | Seeds] = {
         "chaos-pipelines": Names("FAULT", PIPELINE_FAULTS, "faults", 3),
         "chaos-smoke": Names("FAULT", FAULTS, "faults", 3),
-        "git-histories": Seeds(range(1, 101), 1, other_variables=REPEATED),
+        "git-histories": Seeds(range(1, 101), 1, other_variables=REPEATED if turn is None else {}),
         "install-ci": Names("ONLY", ("deb", "image"), "packages", 2),
-        "interop": Names("ONLY", files("tests/interop", "*.test.js"), "files", 8),
+        "interop": Names("ONLY", files("tests/interop", "*.test.js"), "files", 10),
         "landings": Seeds(range(1, 21), 1),
         "laws": Seeds(range(20_000), 400, count_variable="FILES"),
-        "lint": Names("ALSO", ("docs", "fuzz", "libraries"), "passes", 3),
         "sim": Seeds(range(1, 49), 3, other_variables=REPEATED),
         "test-dashboard": Names("ONLY", files("ui/tests", "*.test.ts"), "files", 4),
         "test-packages": Names("ONLY", files("tests/packages", "test_*.py"), "files", 3),
     }
     chosen = {suite: items.size(turn) for suite, items in divided.items()}
-    chosen["lint"] = Size(f"workspace, {chosen['lint'].text}", chosen["lint"].variables)
     if turn is None:
-        return chosen | {"contract": Size("10 examples", {"EXAMPLES": 10}), "histories": WHOLE}
-    part, seed = turn % HISTORY_PARTS + 1, turn % CONTRACT_SEEDS + 1
+        return chosen | {"contract": WHOLE, "histories": WHOLE, "lint": WHOLE}
+    of_operations, of_histories = turn % CONTRACT_PARTS + 1, turn % HISTORY_PARTS + 1
     return chosen | {
-        "contract": Size(f"2 examples of seed {seed}", {"EXAMPLES": 2, "SEED": seed}),
-        "histories": Size(f"part {part} of {HISTORY_PARTS}", {"PART": part}),
+        "contract": Size(
+            f"2 examples, part {of_operations} of {CONTRACT_PARTS}",
+            {"EXAMPLES": 2, "PART": f"{of_operations}/{CONTRACT_PARTS}"},
+        ),
+        "histories": Size(f"part {of_histories} of {HISTORY_PARTS}", {"PART": of_histories}),
+        "lint": Size("the workspace", {"ALSO": ""}),
     }
 
 

@@ -39,7 +39,7 @@ coverage: setup ## line coverage of the Rust tests and of `interop`, by package,
 test-programs: $(if $(ORC_BIN),,setup)
 	$(if $(ORC_BIN),,cargo quick-build)
 
-contract: test-programs ## the OpenAPI document against real nodes: every curl example, generated clients, and Schemathesis; EXAMPLES=10 SEED=1
+contract: test-programs ## the OpenAPI document against real nodes: every curl example, generated clients, and Schemathesis; EXAMPLES=10 SEED=1 PART=1/3
 	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 90m $(PYTEST) --capture=no tests/contract
 
 interfaces: test-programs ## whether programs for each release still work: libraries, commands, OpenAPI document
@@ -219,7 +219,7 @@ landings: simulator ## law 12 over SEEDS=64 seeds, each with 48 issues that agen
 	$(SIMULATE) --git --land $(call CHOSEN_SEEDS,64) $(ARGS)
 
 git-cases: simulator ## the scripted cases of repositories, with the latencies of SEEDS=8 seeds
-	$(SIMULATE) --git --cases $(call CHOSEN_SEEDS,8) $(ARGS)
+	$(SIMULATE) --git --cases $(call CHOSEN_SEEDS,8) $(if $(SEED),,--again) $(ARGS)
 
 CALM_HISTORIES = $(TARGET_DIR)/simulation/calm-histories/seed-1/histories.jsonl
 

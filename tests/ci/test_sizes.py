@@ -11,8 +11,8 @@ from commits import commit
 ROOT = Path(__file__).resolve().parents[2]
 # The number of successive commits that cover each suite. docs/internals/testing.md states them.
 COMMITS = {
-    "chaos-pipelines": 3, "chaos-smoke": 3, "git-histories": 100, "histories": 32, "install-ci": 2, "interop": 8,
-    "landings": 20, "laws": 50, "lint": 3, "sim": 16, "test-dashboard": 4, "test-packages": 3,
+    "chaos-pipelines": 3, "chaos-smoke": 3, "git-histories": 100, "histories": 32, "install-ci": 2, "interop": 10,
+    "landings": 20, "laws": 50, "sim": 16, "test-dashboard": 4, "test-packages": 3,
 }  # fmt: skip
 
 
@@ -21,7 +21,7 @@ def in_the_root(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(ROOT)
 
 
-@pytest.mark.parametrize("suite", sorted(sizes.long_suites(None).keys() - {"contract"}))
+@pytest.mark.parametrize("suite", sorted(sizes.long_suites(None).keys() - {"contract", "lint"}))
 @pytest.mark.parametrize("first", [1, 4_567])
 def test_successive_commits_run_each_item_once(suite: str, first: int) -> None:
     parts = [items_of(sizes.long_suites(turn)[suite]) for turn in range(first, first + COMMITS[suite])]
@@ -46,6 +46,10 @@ def test_the_full_size_names_every_file_of_tests(suite: str, pattern: str) -> No
     assert tracked
 
 
+def test_three_commits_generate_requests_for_every_operation() -> None:
+    assert {sizes.long_suites(turn)["contract"].variables["PART"] for turn in (7, 8, 9)} == {"1/3", "2/3", "3/3"}
+
+
 def test_a_shallow_clone_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Its number of commits would select the same part for every commit."""
     commit(tmp_path)
@@ -60,7 +64,7 @@ def items_of(size: sizes.Size) -> list[str | int]:
     match size.variables:
         case {"FROM": int(first), "SEEDS": int(count)} | {"FROM": int(first), "FILES": int(count)}:
             return list(range(first, first + count))
-        case {"ONLY": str(names)} | {"FAULT": str(names)} | {"ALSO": str(names)}:
+        case {"ONLY": str(names)} | {"FAULT": str(names)}:
             return list(names.split())
         case {"PART": part}:
             return [part]

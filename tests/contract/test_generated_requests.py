@@ -1,5 +1,6 @@
-"""Runs Schemathesis with its default checks over all operations of a real node."""
+"""Runs Schemathesis with its default checks over all operations of a real node, or with PART=1/3 over every third."""
 
+import json
 import os
 import subprocess
 import sys
@@ -29,5 +30,9 @@ def test_schemathesis_finds_no_failure(tmp_path: Path) -> None:
         command += ["run", document.PATH, "--url", url]
         command += ["--tls-verify", cluster.ca, "--header", f"Authorization: Bearer {cluster.admin_token}"]
         command += ["--seed", os.environ.get("SEED", "1"), "--max-examples", os.environ.get("EXAMPLES", "10")]
+        if part := os.environ.get("PART"):
+            number, count = map(int, part.split("/"))
+            operations = document.operations(json.loads(document.PATH.read_text()))
+            command += [f"--include-operation-id={operation.id}" for operation in operations[number - 1 :: count]]
         done = subprocess.run(command, cwd=tmp_path, env=environment() | variables, timeout=3600, check=False)
     assert done.returncode == 0
