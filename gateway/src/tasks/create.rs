@@ -1,20 +1,20 @@
 //! `POST /tasks`: creates one task or a batch. A task may depend on tasks that ended long ago. The module
 //! `batch` resolves dependencies within a batch.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use orc_api::{
     PacedTasks, Retry as WireRetry, ScheduleTask, TaskScheduled, TasksScheduled, When, codes, paths,
 };
 use orc_domain::{
-    Answer, ClusterConfig, Command, Dependency, Json, NewTask, Outcome, Priority, Rejection, Retry, TaskId,
-    TaskStatus, Text, Timestamp,
+    Answer, ClusterConfig, Dependency, Json, NewTask, Priority, Rejection, Retry, TaskId, TaskStatus, Text,
+    Timestamp,
 };
 
 use crate::{
     Gateway,
     http::{
-        access::{Accepted, unexpected},
+        access::unexpected,
         call::Call,
         problem::Refusal,
         reply::{Answered, Reply},
@@ -50,7 +50,11 @@ pub async fn create(gateway: Arc<Gateway>, call: Call) -> Answered {
         Ok(NewTask { scheduling: settings[planned.place].take(), ..task })
     });
     let tasks = new.collect::<Result<Vec<NewTask>, Refusal>>()?;
-    let accepted = gateway.create_tasks(&call, tasks, &planned, batch).await?;
+    let outcome = gateway.propose_tasks(&call, tasks).await?;
+    if let Err(Rejection::DependencyUnknown { task }) = outcome.result {
+        return Err(unknown_dependency(task, &planned, batch));
+    }
+    let accepted = gateway.accepted(&call, outcome).await?;
     let Answer::Tasks(answered) = &accepted.answer else { return Err(unexpected(&accepted.answer)) };
     let reply = match (batch, answered.first()) {
         (true, _) => Reply::json(&TasksScheduled { tasks: in_order(answered, &planned) })
@@ -160,76 +164,6 @@ fn retry_of(requested: &WireRetry, default: &Retry, pointer: &str) -> Result<Ret
         lost_max: requested.max_lost.unwrap_or(default.lost_max),
         on: codes(&requested.on, &default.on),
     })
-}
-
-impl Gateway {
-    /// Proposes the tasks. If the cluster rejects a dependency as unknown, that dependency may have just
-    /// ended and moved to the archive. The archive is then searched again.
-    async fn create_tasks(
-        &self,
-        call: &Call,
-        tasks: Vec<NewTask>,
-        planned: &[Planned],
-        batch: bool,
-    ) -> Result<Accepted, Refusal> {
-        if tasks.iter().all(|task| task.dependencies.is_empty()) {
-            return self.command(call, Command::CreateTasks { tasks }).await;
-        }
-        let idempotency = call.idempotency()?;
-        let looked_up = self.with_ended_dependencies(tasks).await?;
-        let outcome = self
-            .propose_as(&call.caller, idempotency, Command::CreateTasks { tasks: looked_up.clone() })
-            .await?;
-        let Err(Rejection::DependencyUnknown { .. }) = &outcome.result else {
-            return self.accepted(call, outcome).await;
-        };
-        self.cluster.wait_applied(outcome.rev).await?;
-        let again = self.with_ended_dependencies(looked_up).await?;
-        let outcome =
-            self.propose_as(&call.caller, idempotency, Command::CreateTasks { tasks: again.clone() }).await?;
-        match outcome {
-            Outcome { result: Err(Rejection::DependencyUnknown { task }), .. } => {
-                Err(unknown_dependency(task, planned, batch))
-            }
-            decided => self.accepted(call, decided).await,
-        }
-    }
-
-    /// Fills in the status of each ended dependency that is still in the archive.
-    pub async fn with_ended_dependencies(&self, mut tasks: Vec<NewTask>) -> Result<Vec<NewTask>, Refusal> {
-        let own: BTreeSet<TaskId> = tasks.iter().map(|task| task.id).collect();
-        let open = tasks.iter_mut().flat_map(|task| &mut task.dependencies);
-        for dependency in
-            open.filter(|dependency| dependency.ended.is_none() && !own.contains(&dependency.task))
-        {
-            let found = match self.cluster.task(&dependency.task) {
-                Some(live) => Some(live.status),
-                None => self.ended_status(dependency.task).await?,
-            };
-            dependency.ended = found.filter(|status| status.is_terminal());
-        }
-        Ok(tasks)
-    }
-
-    /// Returns the final status of a task. For a step's task, this is derived from the status of the step.
-    async fn ended_status(&self, task: TaskId) -> Result<Option<TaskStatus>, Refusal> {
-        let Some((run, step)) = task.step() else {
-            return Ok(self.cluster.find_task(task).await?.map(|task| task.status));
-        };
-        let Some(run) = self.cluster.find_run(run).await? else { return Ok(None) };
-        Ok(run.steps.get(usize::from(step)).and_then(|step| ended_as(step.status)))
-    }
-}
-
-fn ended_as(step: orc_domain::StepStatus) -> Option<TaskStatus> {
-    use orc_domain::StepStatus;
-    match step {
-        StepStatus::Completed => Some(TaskStatus::Completed),
-        StepStatus::Failed => Some(TaskStatus::Failed),
-        StepStatus::Skipped | StepStatus::Cancelled => Some(TaskStatus::Cancelled),
-        StepStatus::TimedOut => Some(TaskStatus::TimedOut),
-        StepStatus::Pending | StepStatus::Evaluating | StepStatus::Running | StepStatus::Waiting => None,
-    }
 }
 
 fn unknown_dependency(task: TaskId, planned: &[Planned], batch: bool) -> Refusal {

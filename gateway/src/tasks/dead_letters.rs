@@ -143,12 +143,10 @@ impl Gateway {
     /// Proposes new tasks to replace dead tasks. If the call repeats an earlier idempotency key, the command
     /// is still proposed, but the cluster only replays its original answer.
     async fn requeue(&self, call: &Call, which: &DeadSelection) -> Result<Accepted, Refusal> {
-        let idempotency = call.idempotency()?;
         self.await_consistency(call).await?;
         let mut choices = 0;
         loop {
-            let tasks = self.with_ended_dependencies(self.replacement_tasks(which).await?).await?;
-            let outcome = self.propose_as(&call.caller, idempotency, Command::CreateTasks { tasks }).await?;
+            let outcome = self.propose_tasks(call, self.replacement_tasks(which).await?).await?;
             choices += 1;
             let named = matches!(which, DeadSelection::Tasks(_));
             if named

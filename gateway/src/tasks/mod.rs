@@ -4,6 +4,7 @@ pub mod backlog;
 pub mod batch;
 pub mod create;
 pub mod dead_letters;
+mod dependencies;
 pub mod limits;
 pub mod questions;
 pub mod workspaces;

@@ -57,6 +57,7 @@ mod scripts;
 mod state;
 mod steps;
 mod streams;
+mod task_dependencies;
 mod task_queue;
 mod triggers;
 mod values;
