@@ -66,7 +66,10 @@ export class Stage {
 
   /** Waits until the listing has printed exactly these lines. */
   async expectLines(...lines) {
-    await eventually(() => this.lines.length >= lines.length);
+    await eventually(() => this.lines.length >= lines.length).catch((cause) => {
+      const printed = JSON.stringify({ lines: this.lines, warnings: this.warnings });
+      throw new Error(`the listing has printed only ${printed}`, { cause });
+    });
     assert.deepEqual(this.lines, lines);
   }
 }
