@@ -12,8 +12,9 @@ import os
 import ssl
 import threading
 import time
+import traceback
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping
 from functools import cached_property, partial
 from typing import Any
 
@@ -125,17 +126,12 @@ class AsyncDriver(Driver):
     async def send(self, request: httpx.Request) -> Response:
         transport = self._idle.pop() if self._idle else httpx.AsyncHTTPTransport(verify=self._tls)
         self._all.add(transport)
-        request.extensions["trace"] = partial(self._stop_if_closed, transport)
+        request.extensions["trace"] = _Opening(lambda: transport not in self._all).trace
         try:
             return _AsyncResponse(await transport.handle_async_request(request), partial(self._take_back, transport))
         except BaseException:
             await self._take_back(transport)
             raise
-
-    async def _stop_if_closed(self, transport: httpx.AsyncHTTPTransport, event: str, _details: object) -> None:
-        """Closing a transport misses a connection that is still opening. An error at its first use closes it."""
-        if event == "http11.send_request_headers.started" and transport not in self._all:
-            raise httpx.ConnectError("the client is closed")
 
     async def _take_back(self, transport: httpx.AsyncHTTPTransport) -> None:
         if len(self._idle) < BRIEF_CALLS_MAX:
@@ -166,6 +162,40 @@ class AsyncDriver(Driver):
             await self._all.pop().aclose()
         if self._spawned:
             await asyncio.wait(self._spawned)
+
+
+class _Opening:
+    """Closes a connection that is given up while it opens. Until it is open, its transport does not know of it."""
+
+    def __init__(self, is_client_closed: Callable[[], bool]) -> None:
+        self._is_client_closed = is_client_closed
+        self._stream: Any = None
+
+    async def trace(self, event: str, details: Mapping[str, Any]) -> None:
+        """Receives the steps of one request from httpx."""
+        if event == "connection.connect_tcp.complete":
+            self._stream = details["return_value"]
+        elif event == "connection.connect_tcp.failed":
+            if stream := _dropped_stream(details["exception"]):
+                await stream.aclose()
+        elif event == "connection.start_tls.failed":
+            await self._stream.aclose()
+        elif event == "http11.send_request_headers.started" and self._is_client_closed():
+            # An error at its first use closes the connection.
+            raise httpx.ConnectError("the client is closed")
+
+
+def _dropped_stream(error: BaseException | None) -> Any:
+    """Finds the stream that `anyio.connect_tcp` drops if it is cancelled or times out just after it has connected.
+
+    Only the frame of that call still has the stream. Newer versions of anyio close it, but none runs on Python 3.9.
+    """
+    while error is not None:
+        for frame, _ in traceback.walk_tb(error.__traceback__):
+            if frame.f_code.co_name == "connect_tcp" and (stream := frame.f_locals.get("connected_stream")):
+                return stream
+        error = error.__context__
+    return None
 
 
 class _AsyncSignal(Signal):
