@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import inspect
 import uuid
 
 import pytest
 from mock_http import MockNode
-from real_node import RealNode
+from real_node import RealNode, until
 
 from orc import Orchestrator, OrchestratorSync, Stream
 from orc._core.modes import Api
@@ -30,6 +31,18 @@ def node(tmp_path_factory):
 def secured(tmp_path_factory):
     with RealNode(tmp_path_factory.mktemp("secured"), access=True) as started:
         yield started
+
+
+@pytest.fixture
+def trio(tmp_path_factory):
+    """Three real voters by name."""
+    with contextlib.ExitStack() as stack:
+        nodes = [stack.enter_context(RealNode(tmp_path_factory.mktemp("trio")))]
+        for number in (2, 3):
+            nodes.append(stack.enter_context(RealNode(tmp_path_factory.mktemp("trio"), number=number, join=nodes[0])))
+        with OrchestratorSync(nodes[0].url) as orc:
+            until(lambda: [node["role"] for node in orc.request("GET", "/cluster")["nodes"]].count("follower") == 2)
+        yield {f"node-{number}": node for number, node in enumerate(nodes, 1)}
 
 
 @pytest.fixture

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import logging
+import re
 import threading
 from urllib.parse import urlsplit
 
@@ -80,7 +81,9 @@ class FakeNode:
 
 class Session:
     def __init__(self, socket, hello):
-        self.socket, self.hello, self.query = socket, hello, urlsplit(socket.request.path).query
+        self.socket, self.hello = socket, hello
+        # The conformance suite checks the random name of the process.
+        self.query = re.sub(r"^process=\w+&?", "", urlsplit(socket.request.path).query)
         self.received, self.was_left = [], False
 
     def send(self, type, **fields):

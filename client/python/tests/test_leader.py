@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 from fake_cluster import FakeCluster
-from real_node import PATIENCE, RealNode, until
+from real_node import PATIENCE, until
 from websockets.exceptions import ConnectionClosed
 
 from orc import OrchestratorSync, Worker, message, task
@@ -123,7 +123,7 @@ def test_a_worker_starts_at_the_leader_and_moves_with_its_attempt(cluster, start
     stage.ctx.log("waiting")
     elect(cluster, "a", stage.session)
     following = cluster.a.session()
-    assert (following.query, following.hello["held"]) == ("follow=leader&resume=b1", [ATTEMPT])
+    assert (following.query, following.hello["held"]) == ("resume=b1&follow=leader", [ATTEMPT])
     until(lambda: stage.session.was_left)
     assert [log["lines"][0]["text"] for log in stage.session.messages("log")] == ["waiting"]
     stage.release.set()
@@ -147,7 +147,7 @@ def test_a_worker_searches_until_there_is_a_leader(cluster, start):
 def test_a_worker_searches_after_its_session_has_ended(cluster, start):
     session, cluster.leader = start().session, "a"
     session.socket.close()
-    assert (cluster.a.session().query, cluster.c.sessions) == ("follow=leader&resume=b1", [])
+    assert (cluster.a.session().query, cluster.c.sessions) == ("resume=b1&follow=leader", [])
 
 
 def test_a_worker_stays_if_its_own_node_is_the_leader(cluster, start):
@@ -199,23 +199,12 @@ def test_an_idle_leader_that_answers_pings_causes_no_search(cluster, start, monk
 
 def test_a_worker_takes_the_addresses_in_turn_if_told_so(cluster, start):
     start(follow_leader=False).session.socket.close()
-    assert [node.session().query for node in (cluster.a, cluster.b)] == ["", ""]
+    assert [node.session().query for node in (cluster.a, cluster.b)] == ["", "resume=a1"]
     assert [node.probes for node in cluster.nodes] == [[], [], []]
 
 
-@pytest.fixture
-def trio(tmp_path_factory):
-    """The addresses of three real voters by name."""
-    with contextlib.ExitStack() as stack:
-        nodes = [stack.enter_context(RealNode(tmp_path_factory.mktemp("trio")))]
-        for number in (2, 3):
-            nodes.append(stack.enter_context(RealNode(tmp_path_factory.mktemp("trio"), number=number, join=nodes[0])))
-        with OrchestratorSync(nodes[0].url) as orc:
-            until(lambda: [node["role"] for node in orc.request("GET", "/cluster")["nodes"]].count("follower") == 2)
-        yield {f"node-{number}": node.url for number, node in enumerate(nodes, 1)}
-
-
 def test_a_client_and_a_worker_follow_the_leader_and_no_task_runs_twice(trio):
+    addresses = {name: node.url for name, node in trio.items()}
     release, executed, handles = threading.Event(), [], []
 
     @task("work")
@@ -230,10 +219,10 @@ def test_a_client_and_a_worker_follow_the_leader_and_no_task_runs_twice(trio):
         places = orc.request("GET", "/cluster")["seenBy"], orc.request("GET", f"/components/{worker.id}")["node"]
         return places == (node, node)
 
-    with OrchestratorSync(trio.values(), follow_leader=False) as other, ThreadPoolExecutor() as pool:
+    with OrchestratorSync(addresses.values(), follow_leader=False) as other, ThreadPoolExecutor() as pool:
         first = other.request("GET", "/cluster")["leader"]
         names = [*(name for name in trio if name != first), first]
-        urls = [trio[name] for name in names]
+        urls = [addresses[name] for name in names]
         with OrchestratorSync(urls) as orc, Worker([work], nodes=urls, slots=8) as worker:
             until(lambda: both_are_at(first))
             handles.append(orc.tasks.schedule(work, True))

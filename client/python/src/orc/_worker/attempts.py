@@ -3,21 +3,24 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
 import math
 import time
+import weakref
 from collections import deque
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from .._core.nodes import logger
 from .._errors import OrcError
 from .context import Context
-from .failures import TaskError, error_body
+from .failures import TaskError, error_body, no_verdict, parked
 from .handlers import Task
 from .outbox import AttemptId, Outbox, encode, reference
-from .runner import Outcome, Runner, interrupt, outcome
+from .runner import Outcome, Runner, interrupt, is_current, outcome
 from .settings import Settings
 
 OUTPUT_BYTES_MAX = 256 << 10
@@ -49,6 +52,13 @@ class Attempt:
     @property
     def id(self) -> AttemptId:
         return self.context.task_id, self.context.token
+
+    @property
+    def in_time(self) -> bytes:
+        """The field `inTime` of the result. A node reads a result faster if this field is the last."""
+        context = self.context
+        was_ready = context._is_in_time() if context._ended_in_time is None else context._ended_in_time
+        return b"true" if was_ready and not context._was_interrupted else b"false"
 
     def set_timer(self, timer: asyncio.TimerHandle | None) -> None:
         if self.timer:
@@ -118,7 +128,7 @@ class Attempts:
         if order["taskId"] not in self._held:
             self._held[order["taskId"]] = Attempt(Context(order))
         if attempt := self._find(order):
-            self._stop(attempt, reason)
+            self._interrupt(attempt, reason)
 
     def forget(self, answer: Mapping[str, Any]) -> None:
         """Handles `accepted` and `refused`."""
@@ -172,16 +182,40 @@ class Attempts:
         def ended(running: asyncio.Future[Outcome]) -> None:
             self._in_slots.discard(attempt)
             self._stuck.discard(attempt)
+            attempt.context._on_park = None
             self._end(attempt, _stopped(attempt.stop_reason, running) if attempt.stop_reason else outcome(running))
             self._fill_slots()
 
         assert attempt.handler, "an attempt without a handler ends before it waits for a slot"
         self._in_slots.add(attempt)
+        attempt.context._on_park = partial(self._park, attempt)
         attempt.running = self._runner.start(attempt.handler, attempt.payload, attempt.context)
         attempt.running.add_done_callback(ended)
 
     def _time_out(self, attempt: Attempt) -> None:
-        self._stop(attempt, TaskError("TASK_TIMEOUT", "the attempt did not end before its deadline"))
+        self._interrupt(attempt, TaskError("TASK_TIMEOUT", "the attempt did not end before its deadline"))
+
+    def _interrupt(self, attempt: Attempt, reason: TaskError) -> None:
+        """A handler that has just ended in time keeps its result."""
+        if not attempt.context._ended_in_time:
+            attempt.context._was_interrupted = True
+            self._stop(attempt, reason)
+
+    def _park(self, attempt: Attempt, raised: TaskError) -> None:
+        """Stops a handler in which `ask` is about to raise an error. Any thread may call this."""
+
+        def stop() -> None:
+            # The thread of a handler can outlive the loop.
+            with contextlib.suppress(RuntimeError):
+                self._loop.call_soon_threadsafe(self._stop, attempt, parked())
+
+        if not is_current(attempt.running):
+            stop()
+            return
+        # The error itself ends this coroutine, and a cancellation would break its `finally` and `async with` blocks.
+        # So the cancellation waits until the handler drops the error, or until the grace time is over.
+        weakref.finalize(raised, stop)
+        self._loop.call_later(attempt.grace, stop)
 
     def _stop(self, attempt: Attempt, reason: TaskError) -> None:
         """The attempt fails with `reason` when its handler has ended, or else after the grace time."""
@@ -219,6 +253,8 @@ class Attempts:
 
     def _end(self, attempt: Attempt, ended: Outcome) -> None:
         if attempt.result is None and self._held.get(attempt.context.task_id) is attempt:
+            if attempt.context._is_parked:
+                ended = parked()
             attempt.result = self._complete(attempt, ended) if isinstance(ended, bytes) else self._fail(attempt, ended)
             self._send_result(attempt)
 
@@ -229,7 +265,9 @@ class Attempts:
         if (size := max(len(output), len(variables))) > OUTPUT_BYTES_MAX:
             detail = f"the result has {size} bytes, the limit is {OUTPUT_BYTES_MAX}: return a reference to the data"
             return self._fail(attempt, TaskError("INVALID_OUTPUT", detail, retryable=False))
-        return encode("complete", **reference(attempt.id), output=output, vars=variables or None)
+        return encode(
+            "complete", **reference(attempt.id), output=output, vars=variables or None, inTime=attempt.in_time
+        )
 
     def _fail(self, attempt: Attempt, error: TaskError) -> bytes:
         body, retries = error_body(error), attempt.handler.retries if attempt.handler else None
@@ -238,7 +276,8 @@ class Attempts:
             body["retryable"] = False
         encoded = None if error.output is None else self._runner.encode(error.output)
         output = encoded if isinstance(encoded, bytes) and len(encoded) <= OUTPUT_BYTES_MAX else None
-        return encode("fail", **reference(attempt.id), error=body, retryAfter=error.retry_after_ms, output=output)
+        fields = {"error": body, "retryAfter": error.retry_after_ms, **no_verdict(error), "output": output}
+        return encode("fail", **reference(attempt.id), **fields, inTime=attempt.in_time)
 
     def _send_result(self, attempt: Attempt) -> None:
         if attempt.result:

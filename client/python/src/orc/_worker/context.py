@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Literal
 
 from .._errors import UsageError
 from .._values import Duration, seconds
-from .failures import TaskError
-from .questions import Question, answer_or_park, request_body
+from ..views import QuestionAnswer
+from .failures import TaskError, parked
+from .questions import Question, request_body
 
 if TYPE_CHECKING:
     from .._api.orchestrator import Orchestrator, OrchestratorSync
     from .._core.nodes import Nodes
-    from ..views import QuestionAnswer
     from .outbox import Outbox
 
 
@@ -57,10 +58,18 @@ class Context:
         self._nodes = nodes
         self._deadline: float | None = None
         self._stopped = threading.Event()
+        # Whether the attempt was cancelled or has timed out.
+        self._was_interrupted = False
+        # Set when the handler ends, which can be long before the event loop notices that.
+        self._ended_in_time: bool | None = None
+        self._is_parked = False
+        self._on_park: Callable[[TaskError], None] | None = None
+        # One future for each call of `ask` whose request is on its way.
+        self._asking: set[asyncio.Future[None]] = set()
 
     @property
     def cancelled(self) -> bool:
-        """Whether the handler should stop: the task was cancelled, timed out, or went to another worker."""
+        """Whether the handler should stop: the task was cancelled, timed out, parked, or went to another worker."""
         return self._stopped.is_set()
 
     @property
@@ -70,6 +79,8 @@ class Context:
 
     def raise_if_cancelled(self) -> None:
         """Ends the handler with a `TaskError` if it should stop."""
+        if self._is_parked:
+            raise parked()
         if self.cancelled:
             raise TaskError("CANCELLED", "the attempt was cancelled", retryable=False)
 
@@ -92,15 +103,26 @@ class Context:
             self._outbox.heartbeat((self.task_id, self.token))
 
     async def ask(self, question: Question) -> QuestionAnswer:
-        """Returns a person's answer. Until there is one, it raises a `TaskError` that the handler must pass on.
+        """Returns a person's answer. Until there is one, it raises a `TaskError` that `except Exception` misses.
 
-        The task then waits without a slot, and the handler starts again once the question is answered.
+        The task then waits without a slot, whatever the handler returns or raises. The handler starts again once the
+        question is answered.
         """
         from .._api.orchestrator import Orchestrator
 
         route, body = f"/tasks/{self.task_id}/questions", request_body(question, self.token)
-        async with Orchestrator(**self._client_settings(None)) as client:
-            return answer_or_park(await client.request("POST", route, body=body))
+        loop = asyncio.get_running_loop()
+        self._asking.add(sent := loop.create_future())
+        try:
+            async with Orchestrator(**self._client_settings(None)) as client:
+                asked = await client.request("POST", route, body=body)
+        finally:
+            self._asking.remove(sent)
+            sent.set_result(None)
+        # Parking would cancel the questions that the handler asks at the same time.
+        if "answer" not in asked and (others := [each for each in self._asking.copy() if each.get_loop() is loop]):
+            await asyncio.wait(others)
+        return self._answer_or_park(asked)
 
     def ask_sync(self, question: Question) -> QuestionAnswer:
         """Like `ask`, for a blocking handler."""
@@ -108,7 +130,7 @@ class Context:
 
         route, body = f"/tasks/{self.task_id}/questions", request_body(question, self.token)
         with OrchestratorSync(**self._client_settings(None)) as client:
-            return answer_or_park(client.request("POST", route, body=body))
+            return self._answer_or_park(client.request("POST", route, body=body))
 
     def orchestrator(self) -> Orchestrator:
         """Returns a new client that acts as this attempt, with the `permissions` of its workflow."""
@@ -121,6 +143,24 @@ class Context:
         from .._api.orchestrator import OrchestratorSync
 
         return OrchestratorSync(**self._client_settings(self.credential))
+
+    def _answer_or_park(self, asked: Mapping[str, Any]) -> QuestionAnswer:
+        if "answer" in asked and not self._is_parked:
+            return QuestionAnswer.parse(asked["answer"])
+        raise self._park()
+
+    def _park(self) -> TaskError:
+        error = parked()
+        if not self.cancelled:
+            self._is_parked = True
+            self._stopped.set()
+            if self._on_park:
+                self._on_park(error)
+        return error
+
+    def _is_in_time(self) -> bool:
+        """A handler that blocks the event loop can pass its deadline before the timer fires."""
+        return not self._was_interrupted and self.time_left != 0
 
     def _client_settings(self, credential: str | None) -> dict[str, Any]:
         """Without a credential, the client has the token of the worker."""

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import re
 import traceback
-from typing import Any
+from typing import Any, Literal
 
 from .._errors import UsageError
 from .._values import Duration, milliseconds
 
 MESSAGE_LENGTH_MAX = 16 * 1024
+PARKED = "TASK_PARKED"
 
 
 class TaskError(Exception):
@@ -21,7 +22,12 @@ class TaskError(Exception):
         retryable: With `False`, the task gets no further attempt.
         retry_after: The pause before the next attempt or delivery, in place of the usual one.
         output: The output of the step, if this was its last attempt.
+        wait: With `time`, the task continues after a pause, and the attempt does not count.
+        unfit: This worker could not do the work, and the attempt does not count. It says how far the work got.
     """
+
+    # A subclass may have its own attributes `wait` and `unfit`.
+    _no_verdict: tuple[str | None, str | None] = (None, None)
 
     def __init__(
         self,
@@ -31,10 +37,17 @@ class TaskError(Exception):
         retryable: bool = True,
         retry_after: Duration | None = None,
         output: Any = None,
+        wait: Literal["time"] | None = None,
+        unfit: Literal["beforeStart", "halfway"] | None = None,
     ) -> None:
         if not (isinstance(code, str) and re.fullmatch(r"[!-~]{1,128}", code)):
             raise UsageError(f"{code!r} is not an error code: use one word, such as NO_ROWS, and then the message")
+        if wait not in (None, "time"):
+            raise UsageError(f"`wait` must be time, not {wait!r}")
+        if unfit not in (None, "beforeStart", "halfway"):
+            raise UsageError(f"`unfit` must be beforeStart or halfway, not {unfit!r}")
         super().__init__(code, message)
+        self._no_verdict = (wait, unfit)
         self.code = code
         self.message = message
         self.retryable = retryable
@@ -45,10 +58,48 @@ class TaskError(Exception):
         return f"{self.code}: {self.message}"
 
 
+class _WithoutException(type):
+    """An `except` clause looks only at the method resolution order, so `except Exception` misses such a class."""
+
+    def mro(cls) -> list[type]:
+        return [base for base in super().mro() if base is not Exception]
+
+
+class ParkedError(TaskError, metaclass=_WithoutException):
+    """Ends a handler whose question is open. `except TaskError` catches it, but `except Exception` does not."""
+
+
+def parked() -> ParkedError:
+    """Returns the error of an attempt that waits for an answer."""
+    return ParkedError(PARKED, "the task gave up its slot to wait for an answer", retryable=False)
+
+
+def find_task_error(raised: BaseException) -> TaskError | None:
+    """Returns the `TaskError` that an exception is, or has among its causes and members. A final one comes first."""
+    errors, seen = [raised], {id(raised)}
+    for error in errors:
+        if isinstance(error, TaskError):
+            continue
+        # Before Python 3.11, groups of exceptions come from a package.
+        members = getattr(error, "exceptions", None)
+        for inner in (error.__cause__, *(members if isinstance(members, (tuple, list)) else ())):
+            if isinstance(inner, BaseException) and id(inner) not in seen:
+                seen.add(id(inner))
+                errors.append(inner)
+    found = [error for error in errors if isinstance(error, TaskError)]
+    return min(found, key=lambda error: bool(error.retryable), default=None)
+
+
 def crashed(error: BaseException) -> TaskError:
     """Converts an exception that a handler did not catch."""
     summary = "".join(traceback.format_exception_only(type(error), error)).strip()
     return TaskError("HANDLER_ERROR", summary)
+
+
+def no_verdict(error: TaskError) -> dict[str, Any]:
+    """Returns the fields `wait` and `unfit` of `fail`."""
+    wait, unfit = ("answer", None) if error.code == PARKED else error._no_verdict
+    return {"wait": wait, "unfit": unfit}
 
 
 def error_body(error: TaskError) -> dict[str, Any]:

@@ -8,7 +8,7 @@ import json
 import logging
 import time
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any, cast
 from urllib.parse import urlencode
 
@@ -50,11 +50,10 @@ class Link:
         self._heard_at = time.monotonic()
 
     @classmethod
-    async def open(cls, nodes: Nodes, node: Node, component: str, last_session: str | None) -> Link:
+    async def open(cls, nodes: Nodes, node: Node, component: str, query: Mapping[str, str]) -> Link:
         """Connects to a node. The error is retryable unless no node will accept this worker."""
         token, target = nodes.token, path("/api/v1/components/{}/connect", component)
-        if nodes.follows_leader:
-            target += "?" + urlencode({"follow": "leader", **({"resume": last_session} if last_session else {})})
+        target += "?" + urlencode(query)
         try:
             link = cls(
                 await _DirectConnect(

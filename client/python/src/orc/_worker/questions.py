@@ -7,8 +7,6 @@ from dataclasses import dataclass
 from typing import Any
 
 from .._values import Duration, milliseconds, present
-from ..views import QuestionAnswer
-from .failures import TaskError
 
 
 @dataclass(frozen=True)
@@ -43,10 +41,3 @@ def request_body(question: Question, token: int) -> dict[str, Any]:
     fields = vars(question) | {"timeout": milliseconds(question.timeout)}
     fields["selfApproval"] = fields.pop("self_approval")
     return {"token": token, "question": present(**fields)}
-
-
-def answer_or_park(asked: Mapping[str, Any]) -> QuestionAnswer:
-    """Ends the handler if the question is still open."""
-    if "answer" not in asked:
-        raise TaskError("TASK_PARKED", "the task gave up its slot to wait for an answer", retryable=False)
-    return QuestionAnswer.parse(asked["answer"])

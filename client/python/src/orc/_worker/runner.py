@@ -18,7 +18,7 @@ from .._values import Encoder, json_bytes
 from .blocking import Turns
 from .capture import captured
 from .context import Context
-from .failures import TaskError, crashed
+from .failures import ParkedError, TaskError, crashed, find_task_error
 from .handlers import Handler
 
 Outcome = Union[bytes, TaskError]
@@ -77,8 +77,12 @@ class Runner:
         try:
             with captured(context if self._captures_output else None):
                 return self.encode(await handler.apply(payload, context))
-        except (Exception, SystemExit) as error:
+        except (asyncio.CancelledError, KeyboardInterrupt, GeneratorExit):
+            raise
+        except BaseException as error:
             return _failure(handler, context, error)
+        finally:
+            _record_end(context)
 
     def _call(self, handler: Handler[..., Any], payload: Any, context: Context | None) -> Outcome:
         try:
@@ -86,6 +90,8 @@ class Runner:
                 return self.encode(handler.apply(payload, context))
         except BaseException as error:
             return _failure(handler, context, error)
+        finally:
+            _record_end(context)
 
     def _in_thread(self, call: Callable[[], Outcome]) -> asyncio.Future[Outcome]:
         future: asyncio.Future[Outcome] = self._loop.create_future()
@@ -119,6 +125,14 @@ def interrupt(running: asyncio.Future[Outcome]) -> None:
         running.cancel()
 
 
+def is_current(running: asyncio.Future[Outcome] | None) -> bool:
+    """Whether the caller is the coroutine of this handler, and not one of its other tasks or threads."""
+    try:
+        return running is not None and running is asyncio.current_task()
+    except RuntimeError:
+        return False
+
+
 def outcome(running: asyncio.Future[Outcome]) -> Outcome:
     """Returns the outcome of a handler that has ended."""
     if running.cancelled():
@@ -127,7 +141,15 @@ def outcome(running: asyncio.Future[Outcome]) -> Outcome:
     return crashed(error) if error else running.result()
 
 
+def _record_end(context: Context | None) -> None:
+    if context:
+        context._ended_in_time = context._is_in_time()
+
+
 def _failure(handler: Handler[..., Any], context: Context | None, error: BaseException) -> TaskError:
+    found = find_task_error(error)
+    if isinstance(found, ParkedError):
+        return found
     if not isinstance(error, TaskError):
         logger.error("the handler of %s raised an exception", handler.name, exc_info=error)
     elif (error.__cause__ if error.__suppress_context__ else error.__context__) is None:
@@ -136,4 +158,4 @@ def _failure(handler: Handler[..., Any], context: Context | None, error: BaseExc
         logger.warning("the handler of %s failed", handler.name, exc_info=error)
     if context:
         context.log("".join(traceback.format_exception(type(error), error, error.__traceback__)), stream="stderr")
-    return error if isinstance(error, TaskError) else crashed(error)
+    return crashed(error) if found is None else found

@@ -8,10 +8,12 @@ import math
 import time
 from collections.abc import Mapping
 from typing import Any
+from uuid import uuid4
 
 from .._core.leader import Probe
 from .._core.nodes import logger
 from .._errors import OrcError, from_problem
+from .._values import present
 from .attempts import Attempts
 from .blocking import warn_of_blocks
 from .capture import standard_streams
@@ -48,6 +50,8 @@ class Runtime:
         self._messages = Messages(settings.messages, self._runner, self._outbox)
         self._durable = DurableMessages(self._messages, self._outbox)
         self._session_began: float | None = None
+        # The name by which the cluster recognises this worker after a break. Nodes of 0.3.0 use the last session.
+        self._process = uuid4().hex
         self._last_session: str | None = None
         # The watch of the last session. Its `destination` is the leader for which that session was left.
         self._leader_watch: LeaderWatch | None = None
@@ -127,7 +131,9 @@ class Runtime:
 
     async def _serve_session(self, position: int) -> None:
         nodes = self._settings.nodes
-        link, comes_back = await Link.open(nodes, nodes[position], self._settings.id, self._last_session), False
+        follow = "leader" if nodes.follows_leader else None
+        query = present(process=self._process, resume=self._last_session, follow=follow)
+        link, comes_back = await Link.open(nodes, nodes[position], self._settings.id, query), False
         try:
             await link.send(encode("hello", **self._settings.hello, held=self._attempts.references()))
             with link.time_limit(WELCOME_TIMEOUT):
@@ -153,7 +159,7 @@ class Runtime:
 
     def _begin_session(self, link: Link, welcome: Mapping[str, Any]) -> None:
         logger.info("worker %s is connected to %s", self._settings.id, welcome.get("node"))
-        self._session_began = time.monotonic()
+        self._session_began, self._last_session = time.monotonic(), welcome.get("session")
         self._clock_offset = welcome.get("time", time.time() * 1000) / 1000 - self._session_began
         self._outbox.begin_session()
         self._attempts.begin_session()
@@ -170,7 +176,7 @@ class Runtime:
             # A move fails the requests that are being handled.
             return self.stop_requested.is_set() or bool(self._settings.messages)
 
-        node, self._last_session = welcome.get("node"), welcome.get("session")
+        node = welcome.get("node")
         if self._destination and self._destination.name != node:
             self._stay_until = time.monotonic() + MOVE_PAUSE
         session = WatchedSession(link, position, node, prefers_to_stay, self._stay_until)
