@@ -63,7 +63,7 @@ class RealNode:
         command += [f"--listen=127.0.0.1:{self._port}", f"--peer-listen=127.0.0.1:{self._peer_port}"]
         command += [f"--set={name}={value}" for name, value in SETTINGS.items()]
         command += ["--access=on"] if self._access else []
-        with (self._folder / "node.log").open("wb") as log:
+        with (self._folder / "node.log").open("ab") as log:
             self._process = subprocess.Popen(command, env=self._environment, stdout=log, stderr=log)
         try:
             self._await_leader()
@@ -75,6 +75,11 @@ class RealNode:
     def __exit__(self, *_):
         self._process.kill()
         self._process.wait()
+
+    def restart(self):
+        """Kills the node, and starts it again with its data."""
+        self.__exit__()
+        self.__enter__()
 
     def _await_leader(self):
         with OrchestratorSync(f"127.0.0.1:{self._port}", timeout=PATIENCE) as plain:

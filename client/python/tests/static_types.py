@@ -28,6 +28,9 @@ async def async_client(orc: Orchestrator) -> None:
 def sync_client(orc: OrchestratorSync) -> None:
     run = assert_type(orc.runs.start("train"), RunHandle[Sync])
     assert_type(run.retry().wait(), RunView)
+    assert_type(orc.runs.signal_or_start("batcher", "item", 7, dedupe="cart"), RunHandle[Sync])
+    assert_type(run.release(), None)
+    orc.runs.signal_or_start("batcher", "item", 7)  # type: ignore[call-arg]
     assert_type(list(run.events()), list[Event])
     assert_type(orc.state.set("a", 1), StateEntry)
     orc.runs.start("train", epochs=3)  # type: ignore[call-arg]

@@ -55,8 +55,35 @@ class Runs(Api[Mode]):
             version=version, labels=labels, priority=priority, dedupe=dedupe, concurrencyKey=concurrency_key
         )
         body = {**start_body(workflow, inputs), **options}
-        headers = {name: trace[name] for name in ("traceparent", "tracestate") if trace and trace.get(name)}
-        call = Call("POST", "/runs", body, headers=headers, idempotency_key=idempotency_key)
+        call = Call("POST", "/runs", body, headers=_trace_headers(trace), idempotency_key=idempotency_key)
+        return RunHandle(self._connection, (await self._connection.call(call))["runId"])
+
+    @operation
+    async def signal_or_start(
+        self,
+        workflow: str | Mapping[str, Any],
+        name: str,
+        data: Any = None,
+        *,
+        dedupe: str,
+        inputs: Any = None,
+        version: int | None = None,
+        labels: Mapping[str, str] | None = None,
+        priority: Priority | None = None,
+        concurrency_key: str | None = None,
+        idempotency_key: str | None = None,
+        trace: Mapping[str, str] | None = None,
+    ) -> RunHandle[Mode]:
+        """Sends the signal `name` to the active run with the key `dedupe`, and starts that run if there is none.
+
+        If the run ends before a step has taken the signal, the next run of the key gets it. The other arguments are
+        those of `start`. If 100 signals wait in the run until the client's timeout, the error is `LIMIT_EXCEEDED`.
+        """
+        options = present(
+            version=version, labels=labels, priority=priority, dedupe=dedupe, concurrencyKey=concurrency_key
+        )
+        route, body = path("/signals/{}", name), {"run": {**start_body(workflow, inputs), **options}, "data": data}
+        call = Call("POST", route, body, headers=_trace_headers(trace), idempotency_key=idempotency_key)
         return RunHandle(self._connection, (await self._connection.call(call))["runId"])
 
     def handle(self, id: str) -> RunHandle[Mode]:
@@ -74,6 +101,10 @@ class Runs(Api[Mode]):
 def start_body(workflow: str | Mapping[str, Any], inputs: Any) -> dict[str, Any]:
     """Returns the required part of `POST /runs`."""
     return {"workflow" if isinstance(workflow, str) else "definition": workflow, **present(inputs=inputs)}
+
+
+def _trace_headers(trace: Mapping[str, str] | None) -> dict[str, str]:
+    return {name: trace[name] for name in ("traceparent", "tracestate") if trace and trace.get(name)}
 
 
 class RunHandle(Api[Mode]):
@@ -159,6 +190,14 @@ class RunHandle(Api[Mode]):
     async def resume(self) -> None:
         """Continues a paused run."""
         await self._connection.post(f"{self._path}/resume")
+
+    @operation
+    async def release(self) -> None:
+        """Gives up the attempts whose worker is absent, which frees the run's groups and environments.
+
+        Make sure first that their work has ended.
+        """
+        await self._connection.post(f"{self._path}/release")
 
     @operation
     async def retry(self, *, force: bool = False) -> RunHandle[Mode]:
