@@ -107,6 +107,24 @@ var init_json = __esm({
 function isTaskError(error) {
   return error?.[TASK_ERROR] === true;
 }
+function findTaskError(thrown) {
+  const errors = /* @__PURE__ */ new Set([thrown]);
+  for (const error of errors) {
+    if (isTaskError(error) || errors.size > WRAPPED_MAX) continue;
+    errors.add(error?.cause);
+    if (Array.isArray(error?.errors)) for (const member of error.errors) errors.add(member);
+  }
+  const found = [...errors].filter(isTaskError);
+  return found.find((error) => !error.retryable) ?? found.at(0);
+}
+function noVerdictOf(error) {
+  if (error?.code === "TASK_PARKED") return { wait: "answer" };
+  const { wait, unfit } = error?.[NO_VERDICT] ?? {};
+  return {
+    wait: wait === "time" ? wait : void 0,
+    unfit: unfit === "beforeStart" || unfit === "halfway" ? unfit : void 0
+  };
+}
 function usage(detail, cause) {
   return new OrcError("USAGE", detail, { executed: false, cause });
 }
@@ -123,7 +141,7 @@ function messageOf(error) {
 function printWarning(message) {
   console.warn(`orc: ${message}`);
 }
-var OrcError, TASK_ERROR, TaskError;
+var OrcError, TASK_ERROR, NO_VERDICT, WRAPPED_MAX, TaskError;
 var init_errors = __esm({
   "src/errors.js"() {
     "use strict";
@@ -160,6 +178,8 @@ var init_errors = __esm({
       }
     };
     TASK_ERROR = /* @__PURE__ */ Symbol.for("orc.TaskError");
+    NO_VERDICT = /* @__PURE__ */ Symbol.for("orc.TaskError.noVerdict");
+    WRAPPED_MAX = 1e5;
     TaskError = class extends Error {
       static {
         __name(this, "TaskError");
@@ -167,22 +187,24 @@ var init_errors = __esm({
       /**
        * @param {string} code Such as `NO_ROWS`. Retry policies can refer to it.
        * @param {string} message
-       * @param {{ retryable?: boolean, retryAfter?: number, cause?: unknown }} [options] `retryAfter` replaces
-       *   the pause of the retry policy, in milliseconds.
+       * @param {TaskErrorOptions} [options]
        */
       constructor(code, message, options = {}) {
         const second = message;
         const hasOptions = kindOf(second) === "Object";
-        const { retryable, retryAfter, ...rest } = hasOptions ? { ...second, ...options } : options;
+        const { retryable, retryAfter, wait, unfit, ...rest } = hasOptions ? { ...second, ...options } : options;
         super(hasOptions ? second.message ?? code : message, rest);
         Object.defineProperty(this, TASK_ERROR, { value: true });
         this.name = "TaskError";
         this.code = code;
         this.retryable = retryable ?? true;
         this.retryAfter = retryAfter;
+        if (wait || unfit) Object.defineProperty(this, NO_VERDICT, { value: { wait, unfit } });
       }
     };
     __name(isTaskError, "isTaskError");
+    __name(findTaskError, "findTaskError");
+    __name(noVerdictOf, "noVerdictOf");
     __name(usage, "usage");
     __name(hasCode, "hasCode");
     __name(messageOf, "messageOf");
@@ -2403,9 +2425,16 @@ async function ask(context, question) {
   const asker = context?.[ASKER];
   if (!asker) throw usage("ask needs the context of a handler, as in `ask(context, { prompt })`");
   const request = { body: { token: asker.ref.token, question }, signal: context.signal };
-  const { answer } = await asker.client.request("POST", path`/tasks/${asker.ref.taskId}/questions`, request);
+  const asked = asker.client.request("POST", path`/tasks/${asker.ref.taskId}/questions`, request);
+  asker.sent = Promise.allSettled([asker.sent, asked]);
+  const { answer } = await asked;
   if (answer) return answer;
-  throw new TaskError("TASK_PARKED", "the task gave up its slot to wait for an answer", { retryable: false });
+  await asker.sent;
+  const parked = new TaskError("TASK_PARKED", "the task gave up its slot to wait for an answer", {
+    retryable: false
+  });
+  asker.park(parked);
+  throw parked;
 }
 __name(ask, "ask");
 
@@ -2549,15 +2578,23 @@ function withJson(message, field, json) {
 }
 __name(withJson, "withJson");
 function describeFailure(thrown) {
-  const message = wellFormed(isTaskError(thrown) ? messageOf(thrown) : summaryOf(thrown), MESSAGE_LENGTH_MAX);
-  if (!isTaskError(thrown)) return { error: { code: "HANDLER_ERROR", message, retryable: true } };
-  const { code, retryable, retryAfter = Number.NaN } = thrown;
+  const error = findTaskError(thrown);
+  const message = wellFormed(error ? messageOf(error) : summaryOf(thrown), MESSAGE_LENGTH_MAX);
+  if (!error) return { error: { code: "HANDLER_ERROR", message, retryable: true } };
+  const { code, retryable, retryAfter = Number.NaN } = error;
   return {
     error: { code: wellFormed(String(code), 128), message, retryable: Boolean(retryable) },
     retryAfter: Number.isSafeInteger(Math.ceil(retryAfter)) ? Math.max(0, Math.ceil(retryAfter)) : void 0
   };
 }
 __name(describeFailure, "describeFailure");
+function isRefusal(error) {
+  if (!(error instanceof OrcError)) return false;
+  const status = error.status ?? 0;
+  if (error.retryable || status === 408 || status >= 500) return false;
+  return [401, 403, 426].includes(status) || !/^(HTTP_|DECODE$)/.test(error.code);
+}
+__name(isRefusal, "isRefusal");
 function wellFormed(text, lengthMax) {
   return text.slice(0, lengthMax).replace(new RegExp("\\p{Surrogate}", "gu"), "\uFFFD");
 }
@@ -2673,6 +2710,10 @@ var Attempt = class {
   #controller = new AbortController();
   /** Why the handler was asked to stop. @type {TaskError | undefined} */
   #stopReason;
+  #isParked = false;
+  #wasInterrupted = false;
+  /** On the scale of `performance.now()`. */
+  #deadline = Number.POSITIVE_INFINITY;
   /** @type {string | undefined} */
   #result;
   #isOver = false;
@@ -2699,9 +2740,10 @@ var Attempt = class {
   async run(handler, order, client) {
     const { taskId: id, name, action, payload, runId, stepId, heartbeatTimeout } = order;
     const remaining = this.#outlet.timeUntil(order.deadline);
+    this.#deadline = performance.now() + remaining;
     this.#cancelTimer = after(
       remaining,
-      () => this.#stop(new TaskError("TASK_TIMEOUT", "the attempt did not end before its deadline"))
+      () => this.#interrupt(new TaskError("TASK_TIMEOUT", "the attempt did not end before its deadline"))
     );
     if (heartbeatTimeout) this.#heartbeats = new Heartbeats(this.#outlet, this.ref, heartbeatTimeout);
     const context = this.#context(order, remaining, client);
@@ -2710,7 +2752,7 @@ var Attempt = class {
     try {
       if (this.#stopReason) throw this.#stopReason;
       const output = await handler({ id, name, action, payload, runId, stepId }, context);
-      if (this.#stopReason && output === void 0) throw this.#stopReason;
+      if (this.#stopReason && (this.#isParked || output === void 0)) throw this.#stopReason;
       const result = this.#stopReason ? { type: "fail", ...this.ref, ...describeFailure(this.#stopReason) } : { type: "complete", ...this.ref };
       this.#finish(withJson(result, "output", encodeResult(output, OUTPUT_BYTES_MAX)));
     } catch (error) {
@@ -2719,13 +2761,22 @@ var Attempt = class {
       this.fail(this.#stopReason ?? error);
     }
   }
+  /**
+   * The node expects a result even for an attempt that this worker has never received.
+   * @param {string} reason
+   */
+  cancelUnknown(reason) {
+    this.#wasInterrupted = true;
+    this.fail(cancellation(reason));
+  }
   /** @param {string} reason */
   cancel(reason) {
-    this.#stop(cancellation(reason));
+    this.#interrupt(cancellation(reason));
   }
   /** @param {unknown} error */
   fail(error) {
-    this.#finish(JSON.stringify({ type: "fail", ...this.ref, ...describeFailure(error) }));
+    const noVerdict = noVerdictOf(findTaskError(error));
+    this.#finish(JSON.stringify({ type: "fail", ...this.ref, ...describeFailure(error), ...noVerdict }));
   }
   /** Sends the log and the result, if there is one, and repeats that until `forget` is called. */
   report() {
@@ -2774,8 +2825,18 @@ var Attempt = class {
       deadline: new Date(Date.now() + remaining),
       credential,
       trace,
-      [ASKER]: { client, ref: this.ref }
+      [ASKER]: { client, ref: this.ref, park: /* @__PURE__ */ __name((reason) => this.#park(reason), "park") }
     };
+  }
+  /** @param {TaskError} reason */
+  #park(reason) {
+    this.#isParked ||= !this.#stopReason;
+    this.#stop(reason);
+  }
+  /** @param {TaskError} reason A cancellation or a timeout. */
+  #interrupt(reason) {
+    this.#wasInterrupted = true;
+    this.#stop(reason);
   }
   /**
    * Asks the handler to stop. A handler that ignores this is abandoned after the grace time.
@@ -2792,7 +2853,8 @@ var Attempt = class {
   #finish(result) {
     if (this.#isOver) return;
     this.#end();
-    this.#result = result;
+    const isInTime = !this.#wasInterrupted && performance.now() < this.#deadline;
+    this.#result = `${result.slice(0, -1)},"inTime":${isInTime}}`;
     this.report();
   }
   #end() {
@@ -3059,6 +3121,7 @@ init_errors();
 init_time();
 var POLL_WAIT = 2e4;
 var RESEND_PAUSE = 1e3;
+var ANSWERED_MAX = 1024;
 var ORDERS = { tasks: "task", cancels: "cancel", messages: "message", durable: "durable" };
 var PollLink = class {
   static {
@@ -3072,6 +3135,9 @@ var PollLink = class {
     /** @type {Map<string, Promise<void>>} */
     /* @__PURE__ */ new Map()
   );
+  /** The latest attempts whose results were answered. A slow poll can still deliver them. @type {Set<string>} */
+  #answered = /* @__PURE__ */ new Set();
+  #hasEnded = false;
   backlog = 0;
   /**
    * @param {Transport} transport
@@ -3094,13 +3160,16 @@ var PollLink = class {
         const polled = await this.#post(path`/components/${id}/poll`, { wait }, { wait, once: true });
         if (isFirst) receive({ type: "welcome", time: polled.time });
         for (const [list, type] of Object.entries(ORDERS)) {
-          for (const order of polled[list] ?? []) receive({ ...order, type });
+          for (const order of polled[list] ?? []) {
+            if (!this.#answered.has(`${order.taskId}/${order.token}`)) receive({ ...order, type });
+          }
         }
       }
     } catch (error) {
       if (hasCode(error, "NOT_FOUND")) error.retryable = true;
       throw error;
     } finally {
+      this.#hasEnded = true;
       this.#life.release();
     }
   }
@@ -3120,9 +3189,11 @@ var PollLink = class {
     const { id, receive } = this.#options;
     switch (type) {
       case "complete":
-      case "fail":
-        await this.#post(path`/tasks/${taskId}/${type}`, body);
-        return receive({ type: "accepted", taskId, token: body.token });
+      case "fail": {
+        const { wait, unfit, inTime, ...result } = body;
+        await this.#post(path`/tasks/${taskId}/${type}`, result, { query: { wait, unfit, inTime } });
+        return this.#answer("accepted", taskId, body.token);
+      }
       case "log": {
         const lines = body.lines;
         const text = lines.map(({ text: text2 }) => JSON.stringify({ text: text2 })).join("\n");
@@ -3156,8 +3227,20 @@ var PollLink = class {
     const { receive } = this.#options;
     if (type === "ack" || type === "nack") receive({ type: "settled", messageId, token, stale: true });
     if (type !== "complete" && type !== "fail") return;
-    const isFinal2 = error instanceof OrcError && !error.retryable;
-    receive({ type: isFinal2 ? "refused" : "retry", taskId, token, retryAfter: RESEND_PAUSE });
+    if (isRefusal(error)) this.#answer("refused", taskId, token);
+    else receive({ type: "retry", taskId, token, retryAfter: RESEND_PAUSE });
+  }
+  /**
+   * @param {'accepted' | 'refused'} type
+   * @param {string} taskId
+   * @param {number} token
+   */
+  #answer(type, taskId, token) {
+    if (this.#hasEnded) return;
+    this.#answered.add(`${taskId}/${token}`);
+    const [oldest] = this.#answered;
+    if (this.#answered.size > ANSWERED_MAX) this.#answered.delete(oldest);
+    this.#options.receive({ type, taskId, token });
   }
   /**
    * @param {string} target
@@ -3351,8 +3434,11 @@ var Worker = class {
   #obstacle;
   /** How many actions the cluster knows of. */
   #offeredCount = 0;
-  /** The id of the last session. @type {string | undefined} */
+  /** The name by which the cluster recognises this worker after a break. */
+  #process = randomId();
+  /** The id of the last session. Nodes of release 0.3.0 use it instead. @type {string | undefined} */
   #sessionId;
+  #hasHadSession = false;
   /** @type {LeaderWatch | undefined} */
   #leaderWatch;
   /** The leader for which the last session was left. @type {Leader | undefined} */
@@ -3490,13 +3576,15 @@ var Worker = class {
     const link = new (isNode ? SocketLink : PollLink)(transport, {
       id: this.id,
       position,
-      query: transport.finder ? { follow: "leader", resume: this.#sessionId } : {},
+      query: { process: this.#process, resume: this.#sessionId, follow: transport.finder && "leader" },
       registration: this.#registration(),
       held: /* @__PURE__ */ __name(() => Array.from(this.#attempts.values(), (attempt) => attempt.ref), "held"),
       receive: /* @__PURE__ */ __name((message) => {
         if (this.#life.signal.aborted) return;
         if (message.type !== "welcome") return this.#receive(message);
         wasOpen = true;
+        this.#hasHadSession = true;
+        this.#sessionId = message.session;
         this.#open(link, message.time, offeredCount);
         if (link instanceof SocketLink) this.#followLeader(link, position % transport.nodes.length, message);
       }, "receive"),
@@ -3508,7 +3596,7 @@ var Worker = class {
     await link.run().catch((error) => {
       if (this.#life.signal.aborted) return;
       this.#obstacle = error;
-      if (isFinal(error)) this.#end(error);
+      if (this.#isFinal(error)) this.#end(error);
     });
     if (!wasOpen) return false;
     this.#detach();
@@ -3541,13 +3629,12 @@ var Worker = class {
    * @param {number} position
    * @param {NodeMessage} welcome
    */
-  #followLeader(link, position, { node, session }) {
+  #followLeader(link, position, { node }) {
     const { finder } = transportOf(this.#client);
     if (!finder) return;
     if (this.#destination && this.#destination.name !== node)
       this.#stayUntil = performance.now() + MOVE_PAUSE;
     this.#destination = void 0;
-    this.#sessionId = session;
     this.#leaderWatch?.stop();
     this.#leaderWatch = new LeaderWatch(finder, {
       link,
@@ -3586,7 +3673,7 @@ var Worker = class {
         );
       case "cancel":
         if (held) return attempt?.cancel(message.reason);
-        return this.#hold(message).fail(cancellation(message.reason));
+        return this.#hold(message).cancelUnknown(message.reason);
       case "accepted":
       case "refused":
         if (!attempt) return;
@@ -3645,9 +3732,17 @@ var Worker = class {
       await this.#client.request("PUT", path`/components/${this.id}`, request);
       return true;
     } catch (error) {
-      if (isFinal(error)) this.#end(error);
+      if (this.#isFinal(error)) this.#end(error);
       return false;
     }
+  }
+  /**
+   * Whether connecting again cannot help. Before the first session, a strange answer means a wrong address.
+   * @param {unknown} error
+   */
+  #isFinal(error) {
+    const isStrange = !(error instanceof OrcError) || hasCode(error, "DECODE");
+    return isRefusal(error) || isStrange && !this.#hasHadSession;
   }
   #drain() {
     if (this.#isDraining || this.#life.signal.aborted) return;
@@ -3708,13 +3803,6 @@ __name(checkHandler, "checkHandler");
 var unknownAction = /* @__PURE__ */ __name(({ action }) => {
   throw new TaskError("ACTION_UNKNOWN", `this worker has no handler for ${action}`, { retryable: false });
 }, "unknownAction");
-function isFinal(error) {
-  if (!(error instanceof OrcError)) return true;
-  const status = error.status ?? 0;
-  if (error.retryable || status >= 500) return false;
-  return [401, 403, 426].includes(status) || !error.code.startsWith("HTTP_");
-}
-__name(isFinal, "isFinal");
 
 // src/orchestrator/component-coordinator.js
 init_errors();

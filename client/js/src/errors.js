@@ -58,20 +58,32 @@ export class OrcError extends Error {
 
 /** A program can load two copies of this package, whose classes differ. */
 const TASK_ERROR = Symbol.for('orc.TaskError');
+/** A subclass may have its own fields `wait` and `unfit`. */
+const NO_VERDICT = Symbol.for('orc.TaskError.noVerdict');
+/** Limits the search in a chain of causes that getters create without end. */
+const WRAPPED_MAX = 100_000;
+
+/**
+ * @typedef {object} TaskErrorOptions
+ * @property {boolean} [retryable] With `false`, the task gets no further attempt.
+ * @property {number} [retryAfter] Replaces the pause of the retry policy, in milliseconds.
+ * @property {'time'} [wait] The task continues after a pause, and the attempt does not count.
+ * @property {'beforeStart' | 'halfway'} [unfit] This worker could not do the work, and the attempt does not count.
+ * @property {unknown} [cause]
+ */
 
 /** Fails an attempt or a message with a code of your own. */
 export class TaskError extends Error {
   /**
    * @param {string} code Such as `NO_ROWS`. Retry policies can refer to it.
    * @param {string} message
-   * @param {{ retryable?: boolean, retryAfter?: number, cause?: unknown }} [options] `retryAfter` replaces
-   *   the pause of the retry policy, in milliseconds.
+   * @param {TaskErrorOptions} [options]
    */
   constructor(code, message, options = {}) {
     /** Without a type checker, `new TaskError(code, options)` is an easy mistake. @type {any} */
     const second = message;
     const hasOptions = kindOf(second) === 'Object';
-    const { retryable, retryAfter, ...rest } = hasOptions ? { ...second, ...options } : options;
+    const { retryable, retryAfter, wait, unfit, ...rest } = hasOptions ? { ...second, ...options } : options;
     super(hasOptions ? (second.message ?? code) : message, rest);
     Object.defineProperty(this, TASK_ERROR, { value: true });
     this.name = 'TaskError';
@@ -80,6 +92,7 @@ export class TaskError extends Error {
     this.retryable = retryable ?? true;
     /** @type {number | undefined} */
     this.retryAfter = retryAfter;
+    if (wait || unfit) Object.defineProperty(this, NO_VERDICT, { value: { wait, unfit } });
   }
 }
 
@@ -89,6 +102,36 @@ export class TaskError extends Error {
  */
 export function isTaskError(error) {
   return error?.[TASK_ERROR] === true;
+}
+
+/**
+ * The `TaskError` that a thrown value is, or that it has among its causes and members. A final one comes first.
+ * @param {unknown} thrown
+ */
+export function findTaskError(thrown) {
+  /** @type {Set<any>} */
+  const errors = new Set([thrown]);
+  for (const error of errors) {
+    if (isTaskError(error) || errors.size > WRAPPED_MAX) continue;
+    errors.add(error?.cause);
+    if (Array.isArray(error?.errors)) for (const member of error.errors) errors.add(member);
+  }
+  const found = [...errors].filter(isTaskError);
+  return found.find((error) => !error.retryable) ?? found.at(0);
+}
+
+/**
+ * The fields `wait` and `unfit` of `fail`. Other values are left out, because a node would end the session.
+ * @param {any} error A `TaskError`, or nothing.
+ * @returns {{ wait?: string, unfit?: string }}
+ */
+export function noVerdictOf(error) {
+  if (error?.code === 'TASK_PARKED') return { wait: 'answer' };
+  const { wait, unfit } = error?.[NO_VERDICT] ?? {};
+  return {
+    wait: wait === 'time' ? wait : undefined,
+    unfit: unfit === 'beforeStart' || unfit === 'halfway' ? unfit : undefined,
+  };
 }
 
 /**

@@ -69,6 +69,33 @@ export declare class OrcError extends Error {
      */
     constructor(code: string, detail: string, fields?: ErrorFields);
 }
+export type TaskErrorOptions = {
+    /**
+     * With `false`, the task gets no further attempt.
+     */
+    retryable?: boolean;
+    /**
+     * Replaces the pause of the retry policy, in milliseconds.
+     */
+    retryAfter?: number;
+    /**
+     * The task continues after a pause, and the attempt does not count.
+     */
+    wait?: 'time';
+    /**
+     * This worker could not do the work, and the attempt does not count.
+     */
+    unfit?: 'beforeStart' | 'halfway';
+    cause?: unknown;
+};
+/**
+ * @typedef {object} TaskErrorOptions
+ * @property {boolean} [retryable] With `false`, the task gets no further attempt.
+ * @property {number} [retryAfter] Replaces the pause of the retry policy, in milliseconds.
+ * @property {'time'} [wait] The task continues after a pause, and the attempt does not count.
+ * @property {'beforeStart' | 'halfway'} [unfit] This worker could not do the work, and the attempt does not count.
+ * @property {unknown} [cause]
+ */
 /** Fails an attempt or a message with a code of your own. */
 export declare class TaskError extends Error {
     code: string;
@@ -79,20 +106,29 @@ export declare class TaskError extends Error {
     /**
      * @param {string} code Such as `NO_ROWS`. Retry policies can refer to it.
      * @param {string} message
-     * @param {{ retryable?: boolean, retryAfter?: number, cause?: unknown }} [options] `retryAfter` replaces
-     *   the pause of the retry policy, in milliseconds.
+     * @param {TaskErrorOptions} [options]
      */
-    constructor(code: string, message: string, options?: {
-        retryable?: boolean;
-        retryAfter?: number;
-        cause?: unknown;
-    });
+    constructor(code: string, message: string, options?: TaskErrorOptions);
 }
 /**
  * @param {any} error
  * @returns {error is TaskError}
  */
 export declare function isTaskError(error: any): error is TaskError;
+/**
+ * The `TaskError` that a thrown value is, or that it has among its causes and members. A final one comes first.
+ * @param {unknown} thrown
+ */
+export declare function findTaskError(thrown: unknown): TaskError | undefined;
+/**
+ * The fields `wait` and `unfit` of `fail`. Other values are left out, because a node would end the session.
+ * @param {any} error A `TaskError`, or nothing.
+ * @returns {{ wait?: string, unfit?: string }}
+ */
+export declare function noVerdictOf(error: any): {
+    wait?: string;
+    unfit?: string;
+};
 /**
  * An error for arguments that are not valid. Nothing was sent.
  * @param {string} detail

@@ -1,6 +1,6 @@
 // One attempt of a task, from its start until the cluster has accepted or refused its result.
 
-import { isTaskError, TaskError } from '../errors.js';
+import { findTaskError, isTaskError, noVerdictOf, TaskError } from '../errors.js';
 import { after } from '../time.js';
 import { Heartbeats } from './heartbeats.js';
 import { AttemptLog } from './log.js';
@@ -28,7 +28,8 @@ import { takeTurn } from './turns.js';
 
 /**
  * @typedef {object} TaskContext
- * @property {AbortSignal} signal Aborts when the attempt is cancelled, times out or is given to another worker.
+ * @property {AbortSignal} signal Aborts when the attempt is cancelled, times out, parks or is given to another
+ *   worker.
  * @property {{ (...values: any[]): void, (text: string): void }} log Adds lines to the log of the task.
  *   Objects are written as JSON, and errors with their stacks and causes.
  * @property {() => void} heartbeat Reports progress, and is cheap. A task with a `heartbeatTimeout` fails
@@ -58,6 +59,10 @@ export class Attempt {
   #controller = new AbortController();
   /** Why the handler was asked to stop. @type {TaskError | undefined} */
   #stopReason;
+  #isParked = false;
+  #wasInterrupted = false;
+  /** On the scale of `performance.now()`. */
+  #deadline = Number.POSITIVE_INFINITY;
   /** @type {string | undefined} */
   #result;
   #isOver = false;
@@ -86,8 +91,9 @@ export class Attempt {
   async run(handler, order, client) {
     const { taskId: id, name, action, payload, runId, stepId, heartbeatTimeout } = order;
     const remaining = this.#outlet.timeUntil(order.deadline);
+    this.#deadline = performance.now() + remaining;
     this.#cancelTimer = after(remaining, () =>
-      this.#stop(new TaskError('TASK_TIMEOUT', 'the attempt did not end before its deadline')),
+      this.#interrupt(new TaskError('TASK_TIMEOUT', 'the attempt did not end before its deadline')),
     );
     if (heartbeatTimeout) this.#heartbeats = new Heartbeats(this.#outlet, this.ref, heartbeatTimeout);
     const context = this.#context(order, remaining, client);
@@ -96,7 +102,7 @@ export class Attempt {
     try {
       if (this.#stopReason) throw this.#stopReason;
       const output = await handler({ id, name, action, payload, runId, stepId }, context);
-      if (this.#stopReason && output === undefined) throw this.#stopReason;
+      if (this.#stopReason && (this.#isParked || output === undefined)) throw this.#stopReason;
       // A handler that was asked to stop may return partial work. Cleanup can read it, but the attempt fails.
       const result = this.#stopReason
         ? { type: 'fail', ...this.ref, ...describeFailure(this.#stopReason) }
@@ -109,14 +115,24 @@ export class Attempt {
     }
   }
 
+  /**
+   * The node expects a result even for an attempt that this worker has never received.
+   * @param {string} reason
+   */
+  cancelUnknown(reason) {
+    this.#wasInterrupted = true;
+    this.fail(cancellation(reason));
+  }
+
   /** @param {string} reason */
   cancel(reason) {
-    this.#stop(cancellation(reason));
+    this.#interrupt(cancellation(reason));
   }
 
   /** @param {unknown} error */
   fail(error) {
-    this.#finish(JSON.stringify({ type: 'fail', ...this.ref, ...describeFailure(error) }));
+    const noVerdict = noVerdictOf(findTaskError(error));
+    this.#finish(JSON.stringify({ type: 'fail', ...this.ref, ...describeFailure(error), ...noVerdict }));
   }
 
   /** Sends the log and the result, if there is one, and repeats that until `forget` is called. */
@@ -171,8 +187,20 @@ export class Attempt {
       deadline: new Date(Date.now() + remaining),
       credential,
       trace,
-      [ASKER]: { client, ref: this.ref },
+      [ASKER]: { client, ref: this.ref, park: (reason) => this.#park(reason) },
     };
+  }
+
+  /** @param {TaskError} reason */
+  #park(reason) {
+    this.#isParked ||= !this.#stopReason;
+    this.#stop(reason);
+  }
+
+  /** @param {TaskError} reason A cancellation or a timeout. */
+  #interrupt(reason) {
+    this.#wasInterrupted = true;
+    this.#stop(reason);
   }
 
   /**
@@ -191,7 +219,10 @@ export class Attempt {
   #finish(result) {
     if (this.#isOver) return;
     this.#end();
-    this.#result = result;
+    // A handler that blocks the event loop can pass its deadline before the timer fires.
+    const isInTime = !this.#wasInterrupted && performance.now() < this.#deadline;
+    // A node reads a result faster if this field is the last.
+    this.#result = `${result.slice(0, -1)},"inTime":${isInTime}}`;
     this.report();
   }
 
@@ -203,6 +234,6 @@ export class Attempt {
 }
 
 /** @param {string} reason */
-export function cancellation(reason) {
+function cancellation(reason) {
   return new TaskError('CANCELLED', reason, { retryable: false });
 }

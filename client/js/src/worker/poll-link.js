@@ -2,14 +2,16 @@
 // and the messages of a WebSocket session.
 
 import { path } from '../client/address.js';
-import { hasCode, OrcError } from '../errors.js';
+import { hasCode } from '../errors.js';
 import { TimeLimit } from '../time.js';
+import { isRefusal } from './protocol.js';
 
 /** @import { RequestOptions, Transport } from '../client/transport.js' */
 /** @import { LinkOptions, NodeMessage } from './protocol.js' */
 
 const POLL_WAIT = 20_000;
 const RESEND_PAUSE = 1000;
+const ANSWERED_MAX = 1024;
 /** The lists in the answer to a poll, with the type of their messages. */
 const ORDERS = { tasks: 'task', cancels: 'cancel', messages: 'message', durable: 'durable' };
 
@@ -19,6 +21,9 @@ export class PollLink {
   #life;
   /** The last request about each attempt or message. Log lines must arrive before the result. */
   #requests = /** @type {Map<string, Promise<void>>} */ (new Map());
+  /** The latest attempts whose results were answered. A slow poll can still deliver them. @type {Set<string>} */
+  #answered = new Set();
+  #hasEnded = false;
   backlog = 0;
 
   /**
@@ -44,7 +49,9 @@ export class PollLink {
         const polled = await this.#post(path`/components/${id}/poll`, { wait }, { wait, once: true });
         if (isFirst) receive({ type: 'welcome', time: polled.time });
         for (const [list, type] of Object.entries(ORDERS)) {
-          for (const order of polled[list] ?? []) receive({ ...order, type });
+          for (const order of polled[list] ?? []) {
+            if (!this.#answered.has(`${order.taskId}/${order.token}`)) receive({ ...order, type });
+          }
         }
       }
     } catch (error) {
@@ -52,6 +59,7 @@ export class PollLink {
       if (hasCode(error, 'NOT_FOUND')) error.retryable = true;
       throw error;
     } finally {
+      this.#hasEnded = true;
       this.#life.release();
     }
   }
@@ -76,9 +84,12 @@ export class PollLink {
     const { id, receive } = this.#options;
     switch (type) {
       case 'complete':
-      case 'fail':
-        await this.#post(path`/tasks/${taskId}/${type}`, body);
-        return receive({ type: 'accepted', taskId, token: body.token });
+      case 'fail': {
+        // Nodes of release 0.3.0 ignore these fields in the query, but not in the body.
+        const { wait, unfit, inTime, ...result } = body;
+        await this.#post(path`/tasks/${taskId}/${type}`, result, { query: { wait, unfit, inTime } });
+        return this.#answer('accepted', taskId, body.token);
+      }
       case 'log': {
         /** @type {{ text: string }[]} */
         const lines = body.lines;
@@ -114,8 +125,22 @@ export class PollLink {
     const { receive } = this.#options;
     if (type === 'ack' || type === 'nack') receive({ type: 'settled', messageId, token, stale: true });
     if (type !== 'complete' && type !== 'fail') return;
-    const isFinal = error instanceof OrcError && !error.retryable;
-    receive({ type: isFinal ? 'refused' : 'retry', taskId, token, retryAfter: RESEND_PAUSE });
+    if (isRefusal(error)) this.#answer('refused', taskId, token);
+    else receive({ type: 'retry', taskId, token, retryAfter: RESEND_PAUSE });
+  }
+
+  /**
+   * @param {'accepted' | 'refused'} type
+   * @param {string} taskId
+   * @param {number} token
+   */
+  #answer(type, taskId, token) {
+    // The next session may deliver the attempt again, so the worker keeps it until that session has an answer.
+    if (this.#hasEnded) return;
+    this.#answered.add(`${taskId}/${token}`);
+    const [oldest] = this.#answered;
+    if (this.#answered.size > ANSWERED_MAX) this.#answered.delete(oldest);
+    this.#options.receive({ type, taskId, token });
   }
 
   /**

@@ -1,6 +1,6 @@
 // The messages of the worker protocol, and the interface of the connections that carry them.
 
-import { isTaskError, messageOf, TaskError } from '../errors.js';
+import { findTaskError, messageOf, OrcError, TaskError } from '../errors.js';
 import { writeJson } from '../json.js';
 import { summaryOf } from './text.js';
 
@@ -81,13 +81,26 @@ export function withJson(message, field, json) {
  * @param {unknown} thrown
  */
 export function describeFailure(thrown) {
-  const message = wellFormed(isTaskError(thrown) ? messageOf(thrown) : summaryOf(thrown), MESSAGE_LENGTH_MAX);
-  if (!isTaskError(thrown)) return { error: { code: 'HANDLER_ERROR', message, retryable: true } };
-  const { code, retryable, retryAfter = Number.NaN } = thrown;
+  const error = findTaskError(thrown);
+  const message = wellFormed(error ? messageOf(error) : summaryOf(thrown), MESSAGE_LENGTH_MAX);
+  if (!error) return { error: { code: 'HANDLER_ERROR', message, retryable: true } };
+  const { code, retryable, retryAfter = Number.NaN } = error;
   return {
     error: { code: wellFormed(String(code), 128), message, retryable: Boolean(retryable) },
     retryAfter: Number.isSafeInteger(Math.ceil(retryAfter)) ? Math.max(0, Math.ceil(retryAfter)) : undefined,
   };
+}
+
+/**
+ * Whether an error is a refusal that repeating cannot change. A broken connection is none. Neither are most answers
+ * of a proxy, such as a 404 or a maintenance page while it has no backend.
+ * @param {unknown} error
+ */
+export function isRefusal(error) {
+  if (!(error instanceof OrcError)) return false;
+  const status = error.status ?? 0;
+  if (error.retryable || status === 408 || status >= 500) return false;
+  return [401, 403, 426].includes(status) || !/^(HTTP_|DECODE$)/.test(error.code);
 }
 
 /**

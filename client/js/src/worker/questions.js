@@ -24,11 +24,19 @@ import { TaskError, usage } from '../errors.js';
 /** A method of `TaskContext` would break the programs that build a context for their tests. */
 export const ASKER = Symbol('asker');
 
-/** @typedef {TaskContext & { [ASKER]?: { client: Client, ref: { taskId: string, token: number } } }} AskingContext */
+/**
+ * @typedef {object} Asker
+ * @property {Client} client
+ * @property {{ taskId: string, token: number }} ref
+ * @property {(reason: TaskError) => void} park Decides the result of the attempt, and aborts its signal.
+ * @property {Promise<unknown>} [sent] Settles when all questions so far have reached the cluster.
+ */
+
+/** @typedef {TaskContext & { [ASKER]?: Asker }} AskingContext */
 
 /**
- * Returns a person's answer. Until there is one, it throws an error that the handler must pass on. The handler
- * starts again once the question is answered.
+ * Returns a person's answer. Until there is one, it aborts the handler's signal and throws. The task then parks,
+ * whatever the handler returns or throws, and the handler starts again once the question is answered.
  * @param {AskingContext} context The second argument of the handler.
  * @param {Question} question
  * @returns {Promise<Answer>}
@@ -37,7 +45,15 @@ export async function ask(context, question) {
   const asker = context?.[ASKER];
   if (!asker) throw usage('ask needs the context of a handler, as in `ask(context, { prompt })`');
   const request = { body: { token: asker.ref.token, question }, signal: context.signal };
-  const { answer } = await asker.client.request('POST', path`/tasks/${asker.ref.taskId}/questions`, request);
+  const asked = asker.client.request('POST', path`/tasks/${asker.ref.taskId}/questions`, request);
+  asker.sent = Promise.allSettled([asker.sent, asked]);
+  const { answer } = await asked;
   if (answer) return answer;
-  throw new TaskError('TASK_PARKED', 'the task gave up its slot to wait for an answer', { retryable: false });
+  // Parking would abort the questions that the handler asks at the same time.
+  await asker.sent;
+  const parked = new TaskError('TASK_PARKED', 'the task gave up its slot to wait for an answer', {
+    retryable: false,
+  });
+  asker.park(parked);
+  throw parked;
 }

@@ -3,14 +3,15 @@
 import { path } from '../client/address.js';
 import { transportOf } from '../client/client.js';
 import { problemError } from '../client/response.js';
-import { messageOf, OrcError, printWarning, TaskError, usage } from '../errors.js';
+import { hasCode, messageOf, OrcError, printWarning, TaskError, usage } from '../errors.js';
 import { isNode, onTermination, randomId } from '../platform/index.js';
 import { after, backoff, Latch, onAbort, sleep, within } from '../time.js';
-import { Attempt, cancellation } from './attempt.js';
+import { Attempt } from './attempt.js';
 import { Inbox } from './inbox.js';
 import { LeaderWatch } from './leader-watch.js';
 import { Outlet } from './outlet.js';
 import { PollLink } from './poll-link.js';
+import { isRefusal } from './protocol.js';
 import { SocketLink } from './socket-link.js';
 
 /** @import { Client } from '../client/client.js' */
@@ -65,8 +66,11 @@ export class Worker {
   #obstacle;
   /** How many actions the cluster knows of. */
   #offeredCount = 0;
-  /** The id of the last session. @type {string | undefined} */
+  /** The name by which the cluster recognises this worker after a break. */
+  #process = randomId();
+  /** The id of the last session. Nodes of release 0.3.0 use it instead. @type {string | undefined} */
   #sessionId;
+  #hasHadSession = false;
   /** @type {LeaderWatch | undefined} */
   #leaderWatch;
   /** The leader for which the last session was left. @type {Leader | undefined} */
@@ -215,13 +219,15 @@ export class Worker {
     const link = new (isNode ? SocketLink : PollLink)(transport, {
       id: this.id,
       position,
-      query: transport.finder ? { follow: 'leader', resume: this.#sessionId } : {},
+      query: { process: this.#process, resume: this.#sessionId, follow: transport.finder && 'leader' },
       registration: this.#registration(),
       held: () => Array.from(this.#attempts.values(), (attempt) => attempt.ref),
       receive: (message) => {
         if (this.#life.signal.aborted) return;
         if (message.type !== 'welcome') return this.#receive(message);
         wasOpen = true;
+        this.#hasHadSession = true;
+        this.#sessionId = message.session;
         this.#open(link, message.time, offeredCount);
         if (link instanceof SocketLink) this.#followLeader(link, position % transport.nodes.length, message);
       },
@@ -235,7 +241,7 @@ export class Worker {
     await link.run().catch((error) => {
       if (this.#life.signal.aborted) return;
       this.#obstacle = error;
-      if (isFinal(error)) this.#end(error);
+      if (this.#isFinal(error)) this.#end(error);
     });
     if (!wasOpen) return false;
     this.#detach();
@@ -271,13 +277,12 @@ export class Worker {
    * @param {number} position
    * @param {NodeMessage} welcome
    */
-  #followLeader(link, position, { node, session }) {
+  #followLeader(link, position, { node }) {
     const { finder } = transportOf(this.#client);
     if (!finder) return;
     if (this.#destination && this.#destination.name !== node)
       this.#stayUntil = performance.now() + MOVE_PAUSE;
     this.#destination = undefined;
-    this.#sessionId = session;
     this.#leaderWatch?.stop();
     this.#leaderWatch = new LeaderWatch(finder, {
       link,
@@ -318,7 +323,7 @@ export class Worker {
         );
       case 'cancel':
         if (held) return attempt?.cancel(message.reason);
-        return this.#hold(message).fail(cancellation(message.reason));
+        return this.#hold(message).cancelUnknown(message.reason);
       case 'accepted':
       case 'refused':
         if (!attempt) return;
@@ -383,9 +388,18 @@ export class Worker {
       await this.#client.request('PUT', path`/components/${this.id}`, request);
       return true;
     } catch (error) {
-      if (isFinal(error)) this.#end(error);
+      if (this.#isFinal(error)) this.#end(error);
       return false;
     }
+  }
+
+  /**
+   * Whether connecting again cannot help. Before the first session, a strange answer means a wrong address.
+   * @param {unknown} error
+   */
+  #isFinal(error) {
+    const isStrange = !(error instanceof OrcError) || hasCode(error, 'DECODE');
+    return isRefusal(error) || (isStrange && !this.#hasHadSession);
   }
 
   #drain() {
@@ -459,14 +473,3 @@ export function checkHandler(name, handler) {
 const unknownAction = ({ action }) => {
   throw new TaskError('ACTION_UNKNOWN', `this worker has no handler for ${action}`, { retryable: false });
 };
-
-/**
- * Whether connecting again cannot help. Errors of a proxy may pass, such as a 404 while it has no backend.
- * @param {unknown} error
- */
-function isFinal(error) {
-  if (!(error instanceof OrcError)) return true;
-  const status = error.status ?? 0;
-  if (error.retryable || status >= 500) return false;
-  return [401, 403, 426].includes(status) || !error.code.startsWith('HTTP_');
-}

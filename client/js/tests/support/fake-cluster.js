@@ -67,7 +67,8 @@ class Session {
 
   constructor(node, request, socket) {
     [this.#node, this.#socket] = [node, socket];
-    this.query = new URL(request.url, node.url).search;
+    // The conformance suite checks the random name of the process.
+    this.query = new URL(request.url, node.url).search.replace(/process=\w+&?/, '').replace(/\?$/, '');
     const key = `${request.headers['sec-websocket-key']}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`;
     const proof = createHash('sha1').update(key).digest('base64');
     const headers = `connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-accept: ${proof}`;

@@ -1,4 +1,3 @@
-import { TaskError } from '../errors.js';
 import type { Client } from '../client/client.js';
 import type { TraceContext } from '../client/wire.js';
 import type { Outlet } from './outlet.js';
@@ -16,7 +15,8 @@ export type AssignedTask<Payload = any> = {
 };
 export type TaskContext = {
     /**
-     * Aborts when the attempt is cancelled, times out or is given to another worker.
+     * Aborts when the attempt is cancelled, times out, parks or is given to another
+     * worker.
      */
     signal: AbortSignal;
     /**
@@ -74,6 +74,11 @@ export declare class Attempt {
      * @param {Client} client
      */
     run(handler: TaskHandler, order: NodeMessage, client: Client): Promise<void>;
+    /**
+     * The node expects a result even for an attempt that this worker has never received.
+     * @param {string} reason
+     */
+    cancelUnknown(reason: string): void;
     /** @param {string} reason */
     cancel(reason: string): void;
     /** @param {unknown} error */
@@ -85,5 +90,3 @@ export declare class Attempt {
     /** Ends the attempt without a further result. */
     forget(): void;
 }
-/** @param {string} reason */
-export declare function cancellation(reason: string): TaskError;

@@ -95,6 +95,12 @@ export declare function describeFailure(thrown: unknown): {
     retryAfter: number | undefined;
 };
 /**
+ * Whether an error is a refusal that repeating cannot change. A broken connection is none. Neither are most answers
+ * of a proxy, such as a 404 or a maintenance page while it has no backend.
+ * @param {unknown} error
+ */
+export declare function isRefusal(error: unknown): boolean;
+/**
  * Cuts text, and replaces the unpaired surrogates that UTF-8 cannot hold.
  * @param {string} text
  * @param {number} lengthMax

@@ -1,3 +1,4 @@
+import { TaskError } from '../errors.js';
 import type { Client } from '../client/client.js';
 import type { TaskContext } from './attempt.js';
 export type Question = {
@@ -53,19 +54,35 @@ export type Answer = {
 /** @typedef {{ approved: boolean, timedOut: boolean, by?: string, comment?: string, data?: any }} Answer */
 /** A method of `TaskContext` would break the programs that build a context for their tests. */
 export declare const ASKER: unique symbol;
-export type AskingContext = TaskContext & {
-    [ASKER]?: {
-        client: Client;
-        ref: {
-            taskId: string;
-            token: number;
-        };
+export type Asker = {
+    client: Client;
+    ref: {
+        taskId: string;
+        token: number;
     };
+    /**
+     * Decides the result of the attempt, and aborts its signal.
+     */
+    park: (reason: TaskError) => void;
+    /**
+     * Settles when all questions so far have reached the cluster.
+     */
+    sent?: Promise<unknown>;
 };
-/** @typedef {TaskContext & { [ASKER]?: { client: Client, ref: { taskId: string, token: number } } }} AskingContext */
+export type AskingContext = TaskContext & {
+    [ASKER]?: Asker;
+};
 /**
- * Returns a person's answer. Until there is one, it throws an error that the handler must pass on. The handler
- * starts again once the question is answered.
+ * @typedef {object} Asker
+ * @property {Client} client
+ * @property {{ taskId: string, token: number }} ref
+ * @property {(reason: TaskError) => void} park Decides the result of the attempt, and aborts its signal.
+ * @property {Promise<unknown>} [sent] Settles when all questions so far have reached the cluster.
+ */
+/** @typedef {TaskContext & { [ASKER]?: Asker }} AskingContext */
+/**
+ * Returns a person's answer. Until there is one, it aborts the handler's signal and throws. The task then parks,
+ * whatever the handler returns or throws, and the handler starts again once the question is answered.
  * @param {AskingContext} context The second argument of the handler.
  * @param {Question} question
  * @returns {Promise<Answer>}

@@ -52,7 +52,7 @@ describe('a worker with several addresses', { ...BOUNDED, concurrency: 2 }, () =
     assert.deepEqual([b.sessions.length, session.query], [1, '?follow=leader']);
     elect('a');
     const next = await a.session();
-    assert.deepEqual([next.query, next.hello.held], ['?follow=leader&resume=b1', [ATTEMPT]]);
+    assert.deepEqual([next.query, next.hello.held], ['?resume=b1&follow=leader', [ATTEMPT]]);
     hold.release();
     await next.message('complete');
     assert.deepEqual([session.isClosed, hold.reasons, c.sessions], [true, [], []]);
@@ -68,7 +68,7 @@ describe('a worker with several addresses', { ...BOUNDED, concurrency: 2 }, () =
   scenario('searches after its session has ended', async ({ cluster, a, c, session }) => {
     cluster.leader = 'a';
     session.cut();
-    assert.deepEqual([(await a.session()).query, c.sessions], ['?follow=leader&resume=b1', []]);
+    assert.deepEqual([(await a.session()).query, c.sessions], ['?resume=b1&follow=leader', []]);
   });
 
   scenario('stays if its own node is the leader', async ({ b, session }) => {
@@ -121,7 +121,7 @@ describe('a worker with several addresses', { ...BOUNDED, concurrency: 2 }, () =
     async ({ cluster, a, b, session }) => {
       session.cut();
       const queries = [a.sessions[0].query, (await b.session()).query];
-      assert.deepEqual([queries, cluster.nodes.flatMap((node) => node.probes)], [['', ''], []]);
+      assert.deepEqual([queries, cluster.nodes.flatMap((node) => node.probes)], [['', '?resume=a1'], []]);
     },
     { followLeader: false },
   );
