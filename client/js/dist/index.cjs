@@ -2020,11 +2020,21 @@ var Runs = class {
    * @param {StartOptions & CallOptions} [options]
    * @returns {Promise<string>} The id of the run.
    */
-  async start(workflow, { signal, idempotencyKey, trace, ...fields } = {}) {
-    const body = { [typeof workflow === "string" ? "workflow" : "definition"]: workflow, ...fields };
-    const { traceparent, tracestate } = trace ?? {};
-    const headers = { ...traceparent && { traceparent }, ...tracestate && { tracestate } };
-    return (await this.#transport.call("POST", "/runs", { body, headers, signal, idempotencyKey })).runId;
+  async start(workflow, options = {}) {
+    return (await this.#transport.call("POST", "/runs", startRequest(workflow, options))).runId;
+  }
+  /**
+   * Sends a signal to the active run with the key `dedupe`, and starts that run if there is none. If the run ends
+   * before a step has taken the signal, the next run of the key gets it.
+   * @param {string | WorkflowDefinition} workflow The name of a stored workflow, or a definition.
+   * @param {string} name The name of the signal.
+   * @param {unknown} data
+   * @param {StartOptions & CallOptions & { dedupe: string }} options
+   * @returns {Promise<string>} The id of the run.
+   */
+  async signalOrStart(workflow, name, data, options) {
+    const { body: run, ...request } = startRequest(workflow, options);
+    return (await this.#transport.call("POST", path`/signals/${name}`, { ...request, body: { run, data } })).runId;
   }
   /**
    * @param {string} id
@@ -2074,6 +2084,15 @@ var Runs = class {
     await this.#transport.call("POST", path`/runs/${id}/resume`, options);
   }
   /**
+   * Gives up the attempts whose worker is absent, which frees the run's groups and environments. Make sure first
+   * that their work has ended.
+   * @param {string} id
+   * @param {CallOptions} [options]
+   */
+  async release(id, options) {
+    await this.#transport.call("POST", path`/runs/${id}/release`, options);
+  }
+  /**
    * Continues a failed run from its failed steps.
    * @param {string} id
    * @param {CallOptions & { force?: boolean }} [options] With `force`, the run may replace newer runs of its group.
@@ -2094,6 +2113,13 @@ var Runs = class {
     await this.#transport.call("POST", path`/runs/${id}/signals/${name}`, { ...options, body: data });
   }
 };
+function startRequest(workflow, { signal, idempotencyKey, trace, ...fields } = {}) {
+  const body = { [typeof workflow === "string" ? "workflow" : "definition"]: workflow, ...fields };
+  const { traceparent, tracestate } = trace ?? {};
+  const headers = { ...traceparent && { traceparent }, ...tracestate && { tracestate } };
+  return { body, headers, signal, idempotencyKey };
+}
+__name(startRequest, "startRequest");
 
 // src/client/state.js
 init_errors();

@@ -59,6 +59,23 @@ describe('on a real node', BOUNDED, () => {
       assert.deepEqual([chosen.output, chosen.attempts, approved.output.subject], ['north', 1, 7]);
     });
 
+    it('starts the run of a key with a signal, and sends the next signal to it', async () => {
+      const { runs } = cluster.client;
+      const workflow = {
+        name: 'collects',
+        steps: ['a', 'b'].map((id) => ({ id, wait: { signal: 'item' } })),
+      };
+      const send = (item, idempotencyKey) =>
+        runs.signalOrStart(workflow, 'item', item, { dedupe: 'k', idempotencyKey });
+      const id = await send(1, 'first');
+      await assert.rejects(runs.release(id), /nothing to release/);
+      assert.deepEqual([await send(1, 'first'), await send(2)], [id, id]);
+      assert.deepEqual(
+        (await runs.wait(id)).steps.map(({ output }) => output),
+        [1, 2],
+      );
+    });
+
     it('retries an old run in place of a newer one only by force', async () => {
       const { runs } = cluster.client;
       const steps = [{ id: 'go', wait: { signal: 'go' } }];

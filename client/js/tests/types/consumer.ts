@@ -32,6 +32,10 @@ const square: TaskHandler<number> = ({ payload }) => payload ** 2;
 await new Worker(client, { slots: 4 }).task('square', square).run();
 for await (const event of await client.events.stream({ types: ['task.*'] })) event.seq.toFixed();
 
+await client.runs.release(await client.runs.signalOrStart('batcher', 'item', 7, { dedupe: 'cart' }));
+
+// @ts-expect-error: the key selects the run
+client.runs.signalOrStart('batcher', 'item', 7, {});
 // @ts-expect-error: an unknown setting
 new SystemOrchestrator({ state: { maxVersion: 3 } });
 // @ts-expect-error: an unknown event

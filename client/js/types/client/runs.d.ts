@@ -50,7 +50,19 @@ export declare class Runs {
      * @param {StartOptions & CallOptions} [options]
      * @returns {Promise<string>} The id of the run.
      */
-    start(workflow: string | WorkflowDefinition, { signal, idempotencyKey, trace, ...fields }?: StartOptions & CallOptions): Promise<string>;
+    start(workflow: string | WorkflowDefinition, options?: StartOptions & CallOptions): Promise<string>;
+    /**
+     * Sends a signal to the active run with the key `dedupe`, and starts that run if there is none. If the run ends
+     * before a step has taken the signal, the next run of the key gets it.
+     * @param {string | WorkflowDefinition} workflow The name of a stored workflow, or a definition.
+     * @param {string} name The name of the signal.
+     * @param {unknown} data
+     * @param {StartOptions & CallOptions & { dedupe: string }} options
+     * @returns {Promise<string>} The id of the run.
+     */
+    signalOrStart(workflow: string | WorkflowDefinition, name: string, data: unknown, options: StartOptions & CallOptions & {
+        dedupe: string;
+    }): Promise<string>;
     /**
      * @param {string} id
      * @param {ReadOptions} [options]
@@ -88,6 +100,13 @@ export declare class Runs {
      * @param {CallOptions} [options]
      */
     resume(id: string, options?: CallOptions): Promise<void>;
+    /**
+     * Gives up the attempts whose worker is absent, which frees the run's groups and environments. Make sure first
+     * that their work has ended.
+     * @param {string} id
+     * @param {CallOptions} [options]
+     */
+    release(id: string, options?: CallOptions): Promise<void>;
     /**
      * Continues a failed run from its failed steps.
      * @param {string} id
