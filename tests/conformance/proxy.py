@@ -37,6 +37,7 @@ class Proxy:
         self._cut_mark: bytes | None = None
         self._reads_are_stale = False
         self._hidden: tuple[str, ...] = ()
+        self._own_answer: bytes | None = None
         self.fault_count = 0
         # The most connections that were open at the same time.
         self.connection_peak = 0
@@ -68,10 +69,14 @@ class Proxy:
         """Makes the node answer 404 at these paths."""
         self._hidden = paths
 
-    def point_to(self, node: Node | None) -> None:
+    def answer_itself(self, answer: bytes) -> None:
+        """Breaks all connections. Until the next `point_to`, each request gets these bytes."""
+        self.point_to(self._node, answer)
+
+    def point_to(self, node: Node | None, own_answer: bytes | None = None) -> None:
         """Breaks all connections. New ones go to `node`, or break at once if it is `None`."""
         with self._lock:
-            self._node = node
+            self._node, self._own_answer = node, own_answer
             while self._links:
                 self._links.pop().close()
 
@@ -106,6 +111,9 @@ class Proxy:
                 )
                 if data is None:
                     self.fault_count += 1
+                    return
+                if answer := self._own_answer:
+                    link.library.sendall(answer)
                     return
                 link.node.sendall(data)
 
