@@ -139,6 +139,9 @@ pub struct ComponentLoad {
     pub attempts_completed: u64,
     /// The number of its attempts that failed, timed out or were lost in the same period.
     pub attempts_failed: u64,
+    /// Present if its WebSocket session names no `process`, as with the workers and libraries up to release 0.3.0.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub older_protocol: bool,
 }
 
 /// The body of `POST /components/{id}/drain`.

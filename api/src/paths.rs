@@ -57,6 +57,10 @@ routes! {
     RUN_TERMINATE = "/api/v1/runs/{id}/terminate": POST [Write, Run] "orc runs terminate {}";
     /// `POST` sends a signal to a run. The signal is stored until a step consumes it.
     RUN_SIGNAL = "/api/v1/runs/{id}/signals/{name}": POST [Write, Signal] "orc runs signal {} {}";
+    /// `POST` sends a signal to the live run with a `dedupe` key, and starts that run if there is none.
+    SIGNAL = "/api/v1/signals/{name}": POST [Write, Start] @adds "orc run WORKFLOW --dedupe KEY --signal {}";
+    /// `POST` gives up the attempts of a run whose worker is absent. That frees its groups and environments.
+    RUN_RELEASE = "/api/v1/runs/{id}/release": POST [Write, Run] "orc runs release {}";
     /// `POST` retries a run that has ended. The retry is a new run that starts from the failed steps.
     RUN_RETRY = "/api/v1/runs/{id}/retry": POST [Write, Run] @adds "orc runs retry {}";
     /// `POST` repeats a run that has ended. The new run starts from the beginning or from a given step.

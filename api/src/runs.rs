@@ -79,6 +79,27 @@ impl StepStatus {
     }
 }
 
+/// The body of `POST /signals/{name}`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct SignalOrStart {
+    /// The run that gets the signal. It must have a `dedupe` key, and starts only if no live run has that key.
+    pub run: StartRun,
+    /// The data of the signal, as any JSON value. Defaults to `null`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data: Option<Raw>,
+}
+
+impl SignalOrStart {
+    /// Creates the body from its parts.
+    #[must_use]
+    pub fn new(run: StartRun, data: Raw) -> Self {
+        Self { run, data: Some(data) }
+    }
+}
+
 /// The body of `POST /runs`. Either `definition` or `workflow` specifies what to run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::{
-    Problem, Raw,
+    Ending, Problem, Raw,
     session::{ComponentMessage, NodeMessage, Parser, PlainJson},
     trace::TraceContext,
 };
@@ -257,7 +257,7 @@ impl WithSetup<NodeMessage> {
     }
 }
 
-/// A message from a component, together with the variables that a completed attempt sets.
+/// A message from a component, together with the optional fields of a result.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct WithVars<M> {
@@ -267,12 +267,16 @@ pub struct WithVars<M> {
     /// A JSON object with the new values of the run's variables.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub vars: Option<Raw>,
+    /// How the attempt has ended.
+    // This must stay the last field.
+    #[serde(flatten)]
+    pub ending: Ending,
 }
 
 impl<M> WithVars<M> {
     /// Adds variables to a message.
     pub fn new(message: M, vars: Option<Raw>) -> Self {
-        Self { message, vars }
+        Self { message, vars, ending: Ending::default() }
     }
 }
 
@@ -291,11 +295,20 @@ impl WithVars<ComponentMessage> {
         struct Field {
             vars: Option<Raw>,
         }
-        let message = ComponentMessage::parse::<P>(line)?;
-        if !matches!(message, ComponentMessage::Complete(_)) || !line.contains("\"vars\"") {
-            return Ok(Self::new(message, None));
+        let mut read = Self::new(ComponentMessage::parse::<P>(line)?, None);
+        let is_complete = matches!(read.message, ComponentMessage::Complete(_));
+        if is_complete && line.contains("\"vars\"") {
+            read.vars = serde_json::from_str::<Field>(line)?.vars;
         }
-        Ok(Self::new(message, serde_json::from_str::<Field>(line)?.vars))
+        // The libraries end the usual result in this way, which saves it a second pass of the parser.
+        if is_complete && line.ends_with(r#","inTime":true}"#) {
+            read.ending.in_time = Some(true);
+        } else if matches!(read.message, ComponentMessage::Fail(_))
+            || (is_complete && line.contains("\"inTime\""))
+        {
+            read.ending = serde_json::from_str(line)?;
+        }
+        Ok(read)
     }
 }
 
@@ -330,5 +343,20 @@ mod tests {
         let line = r#"{"type":"complete","taskId":"t","token":1,"output":{"vars":2},"vars":{"a":1}}"#;
         assert_eq!(encode_frame([&WithVars::from_line(line).unwrap()]), line);
         assert!(ComponentMessage::from_line(line).is_ok());
+    }
+
+    #[test]
+    fn an_output_cannot_pose_as_the_ending() {
+        for (end, in_time) in [
+            (r#""output":1,"inTime":true}"#, Some(true)),
+            (r#""inTime": false, "output":1}"#, Some(false)),
+            (r#""output":{"a":1,"inTime":true}}"#, None),
+            (r#""output":1,"x\",\"inTime":true}"#, None),
+        ] {
+            let line = format!(r#"{{"type":"complete","taskId":"t","token":1,{end}"#);
+            assert_eq!(WithVars::from_line(&line).unwrap().ending.in_time, in_time, "{line}");
+        }
+        let line = r#"{"type":"fail","taskId":"t","token":1,"error":{"code":"A","message":"b"},"wait":"time","inTime":true}"#;
+        assert_eq!(encode_frame([&WithVars::from_line(line).unwrap()]), line);
     }
 }

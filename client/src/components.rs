@@ -55,6 +55,14 @@ impl Components {
         self.client.call(Call::get(paths::COMPONENTS).query(query)).await
     }
 
+    /// Like [`list`](Self::list), with the load of each component.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn reports(&self, query: &ComponentsQuery) -> Result<Page<wire::ComponentReport>, Error> {
+        self.client.call(Call::get(paths::COMPONENTS).query(query)).await
+    }
+
     /// Removes a component and closes its session.
     ///
     /// # Errors

@@ -241,7 +241,25 @@ impl Start {
         }
     }
 
+    /// Sends a signal to the live run with the [`dedupe`](Self::dedupe) key, and starts that run if there is none. If
+    /// the run ends before a step has taken the signal, the next run of the key gets it.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails, or if the request has no key.
+    pub async fn signal<D: Serialize>(self, name: &str, data: &D) -> Result<(RunHandle, RunStarted), Error> {
+        let data =
+            crate::json::raw(data).map_err(|error| Error::not_serializable("the signal's data", &error))?;
+        let (client, path) = (self.client.clone(), paths::fill(paths::SIGNAL, name));
+        let call = self.call_with(|run| Call::post(path, &wire::SignalOrStart::new(run, data)))?;
+        let started: RunStarted = client.call(call).await?;
+        Ok((client.runs().handle(&started.run_id), started))
+    }
+
     fn call(self) -> Result<Call, Error> {
+        self.call_with(|run| Call::post(paths::RUNS, &run))
+    }
+
+    fn call_with(self, post: impl FnOnce(StartRun) -> Result<Call, Error>) -> Result<Call, Error> {
         let (definition, workflow, version) = match self.workflow.source {
             WorkflowSource::Definition(definition) => {
                 let definition =
@@ -273,7 +291,7 @@ impl Start {
             concurrency_key: self.concurrency_key,
             trigger,
         };
-        let call = Call::post(paths::RUNS, &body)?.key(self.key);
+        let call = post(body)?.key(self.key);
         let trace = self.trace.iter().flat_map(TraceContext::headers);
         Ok(trace.fold(call, |call, (name, value)| call.header(name, value)))
     }
@@ -366,6 +384,15 @@ impl RunHandle {
     /// Returns an [`Error`] if the call fails.
     pub async fn terminate(&self, reason: Option<&str>) -> Result<RunStatus, Error> {
         self.change_status(paths::RUN_TERMINATE, reason).await
+    }
+
+    /// Gives up the attempts whose worker is absent, which frees the run's groups and environments. Make sure first
+    /// that their work has ended.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails, or if no attempt is absent.
+    pub async fn release(&self) -> Result<RunStatus, Error> {
+        self.change_status(paths::RUN_RELEASE, None).await
     }
 
     /// Sends a signal to the run. The signal is stored until a step consumes it.

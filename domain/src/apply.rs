@@ -2,7 +2,11 @@
 //! state. An event may require further decisions, called follow-ups, which are processed until none is left.
 //! The result is the same on every node.
 
-use alloc::{collections::VecDeque, sync::Arc, vec::Vec};
+use alloc::{
+    collections::{BTreeSet, VecDeque},
+    sync::Arc,
+    vec::Vec,
+};
 
 use crate::{
     command::{
@@ -13,11 +17,12 @@ use crate::{
         rejection::Rejection,
     },
     decide::{
+        absence::reassign,
         assign::{admit, assign, suspend_idle},
         caller::{decide_by, identify},
         decide, deliver, due, follow,
         hiding::{hide_in_events, hide_in_title},
-        live_duplicate,
+        live_duplicate, mailbox,
         partial::await_step_outputs,
         stalled::release_slot,
     },
@@ -33,7 +38,7 @@ use crate::{
         workflow::WorkflowEvent,
     },
     react::{FollowUp, effects_of, react},
-    rules::Rules,
+    rules::{RuleChange, Rules},
     state::{AnswerRecord, State},
 };
 
@@ -85,7 +90,7 @@ pub fn apply(state: &mut State, entry: &Entry) -> Applied {
     };
     write_without_event(state, command, author.as_ref());
     let first = state.journal.events.len();
-    let mut transition = Transition { state, effects: Vec::new(), follow_ups: VecDeque::new() };
+    let mut transition = Transition::new(state);
     transition.record(events);
     transition.settle();
     if *command == Command::AdvanceTime {
@@ -124,6 +129,7 @@ fn write_without_event(state: &mut State, command: &Command, by: Option<&Author>
         // replayed.
         Command::StartFromBackup { token_min } => {
             state.meta.token = (*token_min).max(Token(state.meta.token.0 + TOKENS_SKIPPED));
+            crate::evolve::key::skip_numbers(state);
             crate::evolve::access::mark_restored_settings(state);
             crate::evolve::lost_work::mark_all(state);
         }
@@ -154,12 +160,25 @@ struct Transition<'a> {
     state: &'a mut State,
     effects: Vec<Effect>,
     follow_ups: VecDeque<FollowUp>,
+    /// The runs with waiting signals in which something has happened.
+    mailboxes: BTreeSet<RunId>,
 }
 
-impl Transition<'_> {
+impl<'a> Transition<'a> {
+    fn new(state: &'a mut State) -> Self {
+        Transition { state, effects: Vec::new(), follow_ups: VecDeque::new(), mailboxes: BTreeSet::new() }
+    }
+
+    fn has_mail(&self) -> bool {
+        !self.state.indexes.subsets.with_mail.is_empty() && self.state.has(RuleChange::SignalsAreKept)
+    }
+
     fn record(&mut self, events: Vec<Event>) {
         let mut events = events.into_iter();
         while let Some(event) = events.next() {
+            if self.has_mail() {
+                self.record(mailbox::before_end(self.state, &event));
+            }
             let mut event = await_step_outputs(self.state, event, events.as_slice());
             hide_in_title(self.state, &mut event);
             self.effects.extend(effects_of(self.state, &event));
@@ -167,6 +186,12 @@ impl Transition<'_> {
             self.follow_ups.extend(event.wakes_run().map(FollowUp::ContinueRun));
             self.follow_ups.extend(crate::react::check_repeat(self.state, &event));
             self.follow_ups.extend(react(self.state, &event));
+            if self.has_mail() {
+                let run = event.run().and_then(|run| self.state.runs.get(&run));
+                let around = run.into_iter().flat_map(|run| self.state.with_ancestors(run)).map(|run| run.id);
+                self.mailboxes
+                    .extend(around.filter(|run| self.state.indexes.subsets.with_mail.contains(run)));
+            }
             let meta = &mut self.state.meta;
             meta.seq += 1;
             let recorded = Recorded { seq: meta.seq, rev: meta.rev, at: meta.now, event };
@@ -182,10 +207,16 @@ impl Transition<'_> {
                 let events = follow(self.state, &follow_up);
                 self.record(events);
             }
+            if let Some(run) = self.mailboxes.pop_first() {
+                self.record(mailbox::deliver(self.state, run));
+                continue;
+            }
             let next = admit(self.state).or_else(|| suspend_idle(self.state)).or_else(|| assign(self.state));
             let next = next.or_else(|| deliver(self.state));
             let released = release_slot(self.state, next.as_ref());
+            let lost = reassign(self.state, next.as_ref());
             match next {
+                _ if !lost.is_empty() => self.record(lost),
                 _ if !released.is_empty() => self.record(released),
                 Some(event) => self.record(alloc::vec![event]),
                 None => return,
@@ -265,6 +296,9 @@ fn answer(
         Command::ConnectComponent { component, session, .. } => {
             Answer::Session { component: component.clone(), session: *session }
         }
+        Command::OpenSession(open) => {
+            Answer::Session { component: open.component.clone(), session: open.session }
+        }
         // Answer with the component's current session, which may be newer than the session in the command.
         Command::ReconnectComponent { component, session, .. } => {
             let current = state.components.get(component).and_then(|known| known.session.as_ref());
@@ -302,7 +336,7 @@ fn answer(
 /// Simulates a bug in the rules by recording arbitrary events and processing their follow-ups.
 #[cfg(test)]
 pub(crate) fn record_events_of_broken_rule(state: &mut State, events: Vec<Event>) {
-    let mut transition = Transition { state, effects: Vec::new(), follow_ups: VecDeque::new() };
+    let mut transition = Transition::new(state);
     transition.record(events);
     transition.settle();
 }

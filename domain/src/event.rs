@@ -349,6 +349,8 @@ pub enum Event {
     Delivery(Box<crate::DeliveryEvent>),
     Question(Box<crate::QuestionEvent>),
     Budget(Box<crate::BudgetEvent>),
+    Attempt(Box<crate::AttemptEvent>),
+    Signal(Box<crate::SignalEvent>),
 }
 
 /// The properties of an event that its readers need.
@@ -371,7 +373,8 @@ impl Event {
         match self {
             Event::RunCreated(create) => {
                 let masks: usize = create.masks.iter().map(size).sum();
-                of_run(&create.id, size(&create.inputs) + optional(&create.origin.trigger) + masks)
+                let signals = create.mailbox.as_ref().map_or(0, |mailbox| mailbox.bytes());
+                of_run(&create.id, size(&create.inputs) + optional(&create.origin.trigger) + masks + signals)
             }
             Event::RunStarted { run }
             | Event::RunPaused { run }
@@ -414,6 +417,8 @@ impl Event {
             Event::Cache(event) => of_run(&event.step().0, 0),
             Event::Artifact(event) => Description { run: event.run(), bytes: event.bytes() },
             Event::Scheduling(event) => Description { run: event.run(), bytes: 256 },
+            Event::Signal(event) => of_run(&event.run(), event.bytes()),
+            Event::Attempt(event) => Description { run: event.run(), bytes: 0 },
             Event::Budget(event) => Description { run: event.run(), bytes: 256 },
             Event::Health(HealthEvent::Raised { concerned, .. }) => {
                 Description { run: concerned.run, bytes: 0 }
@@ -503,6 +508,7 @@ impl Event {
             | Event::RunCancelRequested { run, .. }
             | Event::RunTimedOut { run } => Some(*run),
             Event::Flow { run, event } => event.wakes_run().then_some(*run),
+            Event::Attempt(event) if matches!(**event, crate::AttemptEvent::Returned { .. }) => event.run(),
             Event::Question(event) => event.change.ends_wait().then_some(event.run),
             _ => None,
         }

@@ -49,6 +49,10 @@ pub use crate::model::artifact::{
     Artifact, ArtifactCommand, ArtifactContent, ArtifactDeletion, ArtifactEvent, ArtifactHold, ArtifactId,
     ArtifactKind, ArtifactLimits, ArtifactPlace, ArtifactRejection, ArtifactUpload, CacheUse,
 };
+pub use crate::model::attempt::{
+    Absence, AttemptEnd, AttemptEvent, AttemptResult, FailureReport, Interruption, Interruptions, NoVerdict,
+    OpenSession, Reassign, Unfit, Wait,
+};
 pub use crate::model::audit::{
     AccessEvent, AccessFact, AuditSeries, Author, Note, Refusals, RefusedCalls, Subject,
 };
@@ -99,10 +103,13 @@ pub use crate::model::ids::{
     RunId, SessionId, StateKey, StepIx, TaskId, Text, Timestamp, Token,
 };
 pub use crate::model::job::{JobEvent, JobRecord, JobStep, JobTurn, StepFiles, TaskJob};
-pub use crate::model::key::{ChangeOrigin, KeyChange, KeyRecord, KeyWrite, Transaction, VersionRecord};
+pub use crate::model::key::{
+    ChangeOrigin, KeyChange, KeyRecord, KeyWrite, Transaction, VersionGap, VersionRecord,
+};
 pub use crate::model::log_bundle::{
     LogBundle, LogCommand, LogExpiry, LogPiece, LogSource, LogsChanged, StoreLogs,
 };
+pub use crate::model::mailbox::{Mailbox, Signal, SignalEvent};
 pub use crate::model::message::{
     DeadMessage, DeadMessages, MessageCommand, MessageDelivery, MessageEvent, MessageId, MessagePlace,
     NewMessage, QueuedMessage,

@@ -4,8 +4,10 @@
 use alloc::{boxed::Box, vec, vec::Vec};
 
 use crate::{
+    CreateRun, Interruption, RuleChange, SessionEnd, Signal, SignalEvent, Task,
     decide::groups::{OUTDATED, order::waiting_foreach},
     decide::job::slots::has_its_job,
+    decide::mailbox::successor,
     effect::Effect,
     event::Event,
     model::{
@@ -42,10 +44,14 @@ pub(crate) enum FollowUp {
     PauseChildren(RunId, bool),
     /// Start the next handler of a run, or end the run.
     NextHandler(RunId),
-    /// Deliver a run's buffered signals to the steps that are waiting for them.
+    /// Before version 7: deliver a run's buffered signals to the steps that are waiting for them.
     DeliverSignals(RunId),
+    /// Give a signal to the run of a key. `successor` starts that run if there is none.
+    PassSignal { from: RunId, successor: Box<CreateRun>, signal: Signal },
     /// Mark the component's attempts as lost, except for the attempts in `held`.
-    LoseAttempts { component: ComponentId, held: Vec<HeldAttempt> },
+    LoseAttempts { component: ComponentId, held: Vec<HeldAttempt>, cause: Interruption },
+    /// Give a component that has connected time to report the attempts in `held`.
+    KeepAttempts { component: ComponentId, held: Vec<HeldAttempt> },
     /// Shorten dead-letter lists that exceed their limits.
     TrimDead,
     /// Return the messages of a lost session to their queue. If the component was removed, the messages
@@ -112,9 +118,17 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
         }
         Event::RunSignalled { run, .. }
         | Event::SignalAwaited { run, .. }
-        | Event::SignalTaken { run, .. } => {
+        | Event::SignalTaken { run, .. }
+            if !state.has(RuleChange::SignalsAreKept) =>
+        {
             vec![FollowUp::DeliverSignals(*run)]
         }
+        Event::Signal(event) => match &**event {
+            SignalEvent::PassedOn { run: from, signal } => Vec::from_iter(state.runs.get(from).map(|run| {
+                FollowUp::PassSignal { from: *from, successor: successor(state, run), signal: signal.clone() }
+            })),
+            _ => Vec::new(),
+        },
         Event::RunCancelRequested { run, .. } | Event::RunTimedOut { run } => {
             vec![FollowUp::WindDown(*run), FollowUp::ContinueChildren(*run)]
         }
@@ -140,11 +154,28 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
             vec![FollowUp::AfterTask { task: *task, completed: matches!(outcome, StepOutcome::Completed(_)) }]
         }
         Event::ComponentConnected { component, held, .. } => vec![
-            FollowUp::LoseAttempts { component: component.clone(), held: held.clone() },
+            lose_attempts(component, held.clone(), Interruption::WorkerLost),
+            FollowUp::KeepAttempts { component: component.clone(), held: held.clone() },
             FollowUp::ReturnMessages(component.clone()),
         ],
-        Event::ComponentDisconnected(component) | Event::ComponentDeregistered(component) => vec![
-            FollowUp::LoseAttempts { component: component.clone(), held: Vec::new() },
+        Event::SessionEnded { component, end: SessionEnd::Closed, .. }
+            if state.has(RuleChange::AbsentWorkersAreAwaited) =>
+        {
+            vec![lose_attempts(component, Vec::new(), Interruption::WorkerLeft)]
+        }
+        Event::ComponentDisconnected(component) => {
+            let absent = state.attempts_on(component).filter(|task| task.absence.is_some());
+            vec![
+                lose_attempts(
+                    component,
+                    absent.filter_map(Task::held_attempt).collect(),
+                    Interruption::WorkerLost,
+                ),
+                FollowUp::ReturnMessages(component.clone()),
+            ]
+        }
+        Event::ComponentDeregistered(component) => vec![
+            lose_attempts(component, Vec::new(), Interruption::WorkerLeft),
             FollowUp::ReturnMessages(component.clone()),
         ],
         // The new settings may unblock steps. Handle the runs in separate follow-ups, so that each run sees
@@ -179,6 +210,10 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
         }
         _ => Vec::new(),
     }
+}
+
+fn lose_attempts(component: &ComponentId, held: Vec<HeldAttempt>, cause: Interruption) -> FollowUp {
+    FollowUp::LoseAttempts { component: component.clone(), held, cause }
 }
 
 /// Precedes the event's other follow-ups.

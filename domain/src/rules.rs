@@ -25,6 +25,8 @@ pub enum Rules {
     V5,
     /// Has the changes that [`RuleChange`] lists.
     V6,
+    /// Has the changes that [`RuleChange`] lists from `NoVerdictIsTyped` on.
+    V7,
 }
 
 /// The changes from version 6 on. Code asks for a change by its name, with [`State::has`]. Each comment is the note
@@ -92,6 +94,17 @@ pub enum RuleChange {
     PullRequestsGetReviews,
     /// Repositories take turns, and each has limits. A fork's priority and time limits are capped.
     RepositoriesHaveShares,
+    /// A report says whether its attempt waits or its worker was unfit, and each cause has its own limit. No error code
+    /// overrides a permanent error. A task that has lost two workers runs beside no other such task.
+    NoVerdictIsTyped,
+    /// An attempt outlasts the session of its worker. Work with effects holds its group until its end is certain.
+    AbsentWorkersAreAwaited,
+    /// A new leader lets workers and clients report before their time limits expire.
+    OutagesExpireNothing,
+    /// Versions of state keys and numbers of messages jump after a restore.
+    RestoresSkipNumbers,
+    /// The oldest signal wins a join, retries keep signals, and an event reports each signal that no step took.
+    SignalsAreKept,
 }
 
 impl RuleChange {
@@ -127,15 +140,21 @@ impl RuleChange {
             | RuleChange::SkippedBlocksDeployNothing
             | RuleChange::PullRequestsGetReviews
             | RuleChange::RunsKeepMasks => Rules::V6,
+            RuleChange::NoVerdictIsTyped
+            | RuleChange::AbsentWorkersAreAwaited
+            | RuleChange::OutagesExpireNothing
+            | RuleChange::RestoresSkipNumbers
+            | RuleChange::SignalsAreKept => Rules::V7,
         }
     }
 }
 
 impl Rules {
     /// The newest version that this program knows.
-    pub const LATEST: Rules = Rules::V6;
+    pub const LATEST: Rules = Rules::V7;
 
-    const ALL: [Rules; 7] = [Rules::V0, Rules::V1, Rules::V2, Rules::V3, Rules::V4, Rules::V5, Rules::V6];
+    const ALL: [Rules; 8] =
+        [Rules::V0, Rules::V1, Rules::V2, Rules::V3, Rules::V4, Rules::V5, Rules::V6, Rules::V7];
 
     pub fn has(self, change: RuleChange) -> bool {
         self >= change.since()

@@ -8,6 +8,7 @@ use std::time::Instant;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use orc_api::abilities;
+use orc_api::{Ending, Unfit, WaitFor};
 use orc_client::wire::setup::WorkspaceOrder;
 use orc_client::wire::{LogStream, Raw};
 use orc_client::{TaskCtx, TaskError, TaskHandler};
@@ -19,6 +20,7 @@ use crate::{ContainerEngine, Workdir, Workspaces};
 /// The step's own work has not begun, or its job can start again without a loss.
 const WORKER_UNFIT: &str = "WORKER_UNFIT";
 pub(crate) const DISK_FULL: &str = "DISK_FULL";
+pub(crate) const MODEL_BUSY: &str = "MODEL_BUSY";
 const CONTAINER_STOPPED: &str = "the step's container was stopped from outside";
 const VERSION_CHARS_MAX: usize = 32;
 /// What git and the worker report if the machine is out of processes or memory.
@@ -120,6 +122,33 @@ struct Guarded {
 
 impl TaskHandler for Guarded {
     fn run(&self, ctx: TaskCtx, payload: Raw) -> BoxFuture<'static, Result<Raw, TaskError>> {
+        let work = self.run_on_disk(ctx.clone(), payload);
+        async move { work.await.inspect_err(|error| ctx.end_without_verdict(ending_of(error))) }.boxed()
+    }
+
+    fn worker_labels(&self) -> Vec<(String, String)> {
+        let mut labels = self.inner.worker_labels();
+        labels.retain(|(name, _)| name != abilities::CHECKOUT.label || GIT_VERSION.is_some());
+        if self.workspaces.is_some() && crate::toolchains::MICROMAMBA.is_some() {
+            labels.push(abilities::TOOLS.pair());
+        }
+        labels
+    }
+}
+
+/// The errors of the built-in actions that are no verdict on their task.
+fn ending_of(error: &TaskError) -> Ending {
+    match error.code.as_str() {
+        "WORKSPACE_LOST" => Ending::unfit(Unfit::FolderLost),
+        WORKER_UNFIT if error.retryable => Ending::unfit(Unfit::BeforeStart),
+        DISK_FULL if error.retryable => Ending::unfit(Unfit::Halfway),
+        MODEL_BUSY if error.retryable => Ending::wait(WaitFor::Time),
+        _ => Ending::default(),
+    }
+}
+
+impl Guarded {
+    fn run_on_disk(&self, ctx: TaskCtx, payload: Raw) -> BoxFuture<'static, Result<Raw, TaskError>> {
         let Self { workspaces: Some(workspaces), engine, inner } = self.clone() else {
             return self.inner.run(ctx, payload);
         };
@@ -161,15 +190,6 @@ impl TaskHandler for Guarded {
             Err(logged(&ctx, fault))
         }
         .boxed()
-    }
-
-    fn worker_labels(&self) -> Vec<(String, String)> {
-        let mut labels = self.inner.worker_labels();
-        labels.retain(|(name, _)| name != abilities::CHECKOUT.label || GIT_VERSION.is_some());
-        if self.workspaces.is_some() && crate::toolchains::MICROMAMBA.is_some() {
-            labels.push(abilities::TOOLS.pair());
-        }
-        labels
     }
 }
 

@@ -196,6 +196,7 @@ async fn perform(ctx: &TaskCtx, client: &Client, request: &RepoAction) -> Result
 /// The rules free the slot, and assign the task again without counting this attempt.
 fn paused(ctx: &TaskCtx, message: String) -> TaskError {
     ctx.log_to(&LogStream::System, format!("Waiting for the host: {message}"));
+    ctx.end_without_verdict(orc_api::Ending::wait(orc_api::WaitFor::Wake));
     TaskError::new(MERGE_REFUSED, message).retry_after(PAUSE_MIN)
 }
 

@@ -28,20 +28,23 @@ UNREADABLE_DURATION = "^the duration is too long|^expected milliseconds or|or a 
 SCHEDULES = "POST /schedules|PUT /schedules/{id}"
 DEAD_LETTERS = "POST /(tasks|messages)/dead/(drop|requeue)"
 WORKFLOWS = "POST /workflows|PUT /workflows/{name}"
+STARTS = "POST /runs|POST /signals/{name}"
 RERUN = "POST /runs/{id}/rerun"
 VARIABLES = "POST /runs/{id}/vars|POST /tasks/{id}/complete"
 KEY_WRITES = "(PUT|DELETE) /state/keys/{key}|POST /state/(txn|keys/.+/restore)"
 # The rules behind a 422 whose request matches the schema: the rule, and patterns for its routes and its `detail`.
 INVALID_BODIES = [
-    ("a workflow has its own schema", f"POST /runs|{WORKFLOWS}", r"^the workflow has \w+ mistake"),
+    ("a workflow has its own schema", f"{STARTS}|{WORKFLOWS}", r"^the workflow has \w+ mistake"),
     ("the path and the body must agree", "PUT /(workflows/{name}|schedules/{id})", "the path (says|names)"),
-    ("a run has one workflow", "POST /runs", "^a run needs `definition`|not both$|^`version` goes with"),
-    ("a name has its own syntax", "POST /runs", "` is not a workflow's name"),
+    ("a run has one workflow", STARTS, "^a run needs `definition`|not both$|^`version` goes with"),
+    ("a name has its own syntax", STARTS, "` is not a workflow's name"),
     ("two names must not make one id", WORKFLOWS, "makes the same id$"),
-    ("a key needs a concurrency group", "POST /runs", "has no `concurrency`"),
-    ("a group must fit the workflow", f"POST /runs|{RERUN}", "^the concurrency group: |has `scope: cluster`"),
+    ("a key needs a concurrency group", STARTS, "has no `concurrency`"),
+    ("a signal selects its run by a key", "POST /signals/{name}", "^the run needs a `dedupe` key"),
+    ("only an absent worker's attempt is released", "POST /runs/{id}/release", "there is nothing to release"),
+    ("a group must fit the workflow", f"{STARTS}|{RERUN}", "^the concurrency group: |has `scope: cluster`"),
     ("a call must fit its hook", "POST /hooks/.+", "^the hook's (filter|group) |^the key of `debounce`|^/inputs"),
-    ("inputs must fit the workflow", f"POST /runs|{RERUN}|{SCHEDULES}", "^/inputs"),
+    ("inputs must fit the workflow", f"{STARTS}|{RERUN}|{SCHEDULES}", "^/inputs"),
     ("a step must fit the run", "POST /runs/{id}/(rerun|retry)", "no step|inside a block|of an item"),
     ("a step must fit the run", RERUN, "there is no item|not a `foreach`$|^the `join` of step"),
     ("a variable must be declared", VARIABLES, "has no variable|at least one variable"),
@@ -96,7 +99,7 @@ INVALID_BODIES = [
     ("a duration has a range", SCHEDULES, "^catchUp must be at least"),
     (
         "a text has a length in bytes",
-        "(POST|PUT) /(actions|approvals|batches|components|runs|schedules|secrets|state/snapshots|tasks).*",
+        "(POST|PUT) /(actions|approvals|batches|components|runs|schedules|secrets|signals|state/snapshots|tasks).*",
         r"(has|have) (at most|1 to) \d+ bytes",
     ),
 ]

@@ -73,4 +73,5 @@ test("the doctor names a worker that an upgrade has left out", async (t) => {
   });
   const { output } = await cluster.orc(["doctor"]);
   assert.deepEqual(output.match(/\S+(?= runs an older program)/g), ["behind"]);
+  assert.doesNotMatch(output, /older protocol/);
 });

@@ -114,6 +114,7 @@ def main(folder: Path) -> None:
         cluster.start_worker("worker", *actions, "--workspaces", processes.data("work"))
         ended = [*finish_work(), cancel_by_hook()]
         started = {"change": start("change", CHANGE, workspace=True), "question": park_at_budget()}
+        started["batch"], absent = signal_by_key(), leave_deployment()
         started["job"] = start("job", JOB, workspace=True)
         await_approval("job")
         approval = await_approval("change")
@@ -124,7 +125,8 @@ def main(folder: Path) -> None:
         store_teams()
         moves = "/events?types=workflow.workspaceMoved"
         until("the workspace leaves its disk", lambda: call("GET", moves)["items"], within=120)
-        recorded = leave_work_and_read(ended, started)
+        until("the worker is absent", lambda: call("GET", "/events?types=task.workerAbsent")["items"], within=120)
+        recorded = leave_work_and_read(ended, started) | {"absent": absent}
         cluster.orc("cluster", "backup", folder / "backup")
         cluster.nodes[0].stop()
         (cluster.folder / "token").write_text(str(cluster.admin_token))
@@ -201,6 +203,29 @@ def park_at_budget() -> str:
     send("questions", question={"prompt": "more?", "kind": "budget", "budget": of_run["key"]})
     send("fail", error={"code": "TASK_PARKED", "message": "waits"})
     call("DELETE", "/components/asker")
+    return run
+
+
+def signal_by_key() -> str:
+    """Returns a run that has taken one signal, and keeps another one until it gets the signal `go`."""
+    steps = [{"id": f"wait{place}", "wait": {"signal": name}} for place, name in enumerate(("item", "go", "item"))]
+    run = {"definition": {"name": "batch", "steps": steps}, "dedupe": "shop"}
+    [run_id] = {call("POST", "/signals/item", {"run": run, "data": item})["runId"] for item in (1, 2)}
+    return str(run_id)
+
+
+def leave_deployment() -> str:
+    """Acts as a worker that is unfit once, and then stops reporting during a step with effects. Returns the run."""
+    call("PUT", "/components/deployer", {"capabilities": ["deploy"]})
+    run = start("absent", [{"id": "deploy", "action": "deploy", "effects": True}], concurrency={"group": "live"})
+
+    def take() -> Any:
+        return until("a delivery", lambda: call("POST", "/components/deployer/poll", {"wait": 1000})["tasks"])[0]
+
+    task = take()
+    report = {"token": task["token"], "error": {"code": "NO_TOOL", "message": "not installed"}}
+    call("POST", f"/tasks/{task['taskId']}/fail?unfit=beforeStart", report)
+    take()
     return run
 
 

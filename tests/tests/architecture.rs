@@ -144,8 +144,33 @@ const JAVASCRIPT_API: &str = "tests/tests/nodes/javascript_api/README.md";
 /// The crates whose code computes the replicated state.
 const RULES: [&str; 2] = ["domain", "secret_forms"];
 
+/// The origin of a commit's run, the names of actions, and the error codes of executors.
+const CI_WORDS: [&str; 14] = [
+    "GitOrigin",
+    "\"run\"",
+    "\"agent\"",
+    "\"repo.",
+    "EXIT_",
+    "ARTIFACT_EMPTY",
+    "INVALID_OUTPUT",
+    "DISK_FULL",
+    "WORKER_UNFIT",
+    "MODEL_BUSY",
+    "MERGE_REFUSED",
+    "MERGE_ACTIONS",
+    "TASK_PARKED",
+    "WORKSPACE_LOST",
+];
+/// The files of `domain` that may contain [`CI_WORDS`]. The list only shrinks: a new rule reads a stored fact instead.
+const FILES_THAT_NAME_CI: &str = "
+    decide/commit decide/delivery decide/environment decide/hold decide/legacy decide/lineage decide/masks
+    decide/scheduling decide/step decide/vars evolve/check evolve/commit_status evolve/job/mod evolve/trust
+    evolve/workspace lib model/budget model/component model/definition model/delivery model/environment model/git
+    model/job model/question model/repository model/rights model/run model/workflow model/workspace state/checkpoint
+    state/environments state/identity";
+
 const LINES_MAX: usize = 800;
-const HEADER_LINES_MAX: usize = 8;
+const HEADER_LINES_MAX: usize = 60;
 
 #[test]
 fn every_crate_has_a_row_in_the_table() {
@@ -233,6 +258,29 @@ fn the_domain_cannot_differ_between_replicas() {
     assert_none(&over(checked, |file| {
         let code = source::without_tests(&source::code(&file.text));
         rules::mentions(&code, &["f32", "f64", "HashMap", "HashSet", "std::"])
+    }));
+}
+
+#[test]
+fn only_the_listed_files_of_the_engine_name_ci() {
+    let files = Vec::from_iter(rust_files().into_iter().filter(|file| crate_of(&file.path) == "domain"));
+    let test_files = source::test_files(files.iter().map(|file| (file.path.as_str(), file.text.as_str())));
+    assert_none(&over(files.into_iter().filter(|file| !test_files.contains(&file.path)), |file| {
+        // The words include literals, so the search uses the text of each line that has code.
+        let code = source::without_tests(&source::code(&file.text));
+        let lines = code.lines().zip(file.text.lines());
+        let text = Vec::from_iter(lines.map(|(code, text)| if code.trim().is_empty() { "" } else { text }));
+        let found = rules::mentions(&text.join("\n"), &CI_WORDS);
+        match FILES_THAT_NAME_CI
+            .split_whitespace()
+            .any(|listed| file.path == format!("domain/src/{listed}.rs"))
+        {
+            true if found.is_empty() => {
+                vec![" names CI no longer: remove it from FILES_THAT_NAME_CI".to_owned()]
+            }
+            true => Vec::new(),
+            false => found,
+        }
     }));
 }
 

@@ -10,7 +10,7 @@ use std::{
 
 use orc_domain::{
     ClusterConfig, Command, Component, ComponentId, ErrorContext, HealthEvent, HeldAttempt, NodeId,
-    SessionEnd, SessionId, TaskId, Token,
+    RuleChange, SessionEnd, SessionId, State, TaskId, Token,
 };
 
 use super::{
@@ -66,6 +66,14 @@ impl SessionRegistry {
         let limit = match session.kind {
             // If heartbeats are disabled, a streaming session ends only when its connection closes.
             Kind::Stream if !config.switches.heartbeats => return false,
+            // The grace of a timed-out attempt could end before a broken connection is noticed. Its result may be in time.
+            Kind::Stream
+                if session.has_cancelled(|task| {
+                    self.state.task(task).is_some_and(|task| task.overdue.is_some())
+                }) =>
+            {
+                config.heartbeat_interval.min(session.stream_silence_max)
+            }
             Kind::Stream => lost_after(config).min(session.stream_silence_max),
             Kind::Poll => config.component_timeout,
         };
@@ -84,9 +92,21 @@ impl SessionRegistry {
         let limit =
             |task: &TaskId| self.state.task(task).filter(|task| task.overdue.is_none())?.heartbeat_timeout;
         for HeldAttempt { task, token } in session.silent_attempts(awake_for, limit) {
-            tracing::warn!(%task, token = token.0, component = %session.component, "an attempt stopped responding");
-            let proposer = self.proposer.clone();
+            let silence = session.silent_for(awake_for);
+            let may_be_cut_off =
+                session.kind == Kind::Stream && limit(&task).is_some_and(|limit| silence > limit / 2);
+            let (proposer, state, component) =
+                (self.proposer.clone(), self.state.clone(), session.component.clone());
             self.options.runtime.spawn(async move {
+                // Exclusive work is stopped only if its connection works, because nothing can replace it anyway.
+                let is_exclusive = move |state: &State| {
+                    state.has(RuleChange::AbsentWorkersAreAwaited)
+                        && state.tasks.get(&task).is_some_and(|task| state.is_exclusive(task))
+                };
+                if may_be_cut_off && state.archive().inspect(is_exclusive).await.unwrap_or(true) {
+                    return;
+                }
+                tracing::warn!(%task, token = token.0, %component, "an attempt stopped responding");
                 // The result can be ignored. A rejection means that the attempt has already ended. If the
                 // proposal is lost, a later check proposes it again.
                 let _ = proposer.propose(Command::ExpireHeartbeat { task, token }).await;
@@ -130,7 +150,7 @@ impl SessionRegistry {
         match (&row, known) {
             (None, _) if session.is_confirmed() => self.dismiss(session, Goodbye::Deregistered),
             (Some(_), Some(other)) if session.is_confirmed() && other.id != session.id => {
-                self.dismiss(session, Goodbye::Superseded);
+                self.dismiss_replaced(session);
             }
             (Some(_), _) if session.is_confirmed() && !is_here => self.reconnect(session),
             // Only streaming sessions are closed after a drain. A polling component would reconnect with its

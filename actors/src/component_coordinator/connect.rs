@@ -7,7 +7,8 @@ use std::{
 };
 
 use orc_domain::{
-    Answer, Command, ComponentId, HeldAttempt, Outcome, Rejection, SessionEnd, SessionId, Unavailable,
+    Answer, Command, ComponentId, HeldAttempt, OpenSession, Outcome, Rejection, Rules, SessionEnd, SessionId,
+    Text, Unavailable,
 };
 use tokio::{sync::mpsc, time::timeout};
 use uuid::Uuid;
@@ -45,6 +46,8 @@ pub struct Connect {
     /// The previous session of the same process. If it is still the component's latest session, the attempts
     /// that are missing from `held` never arrived. They are then delivered again instead of being lost.
     pub resumes: Option<SessionId>,
+    /// The name of the process. Unlike `resumes`, it stays valid if the answer to a connect request is lost.
+    pub process: Option<Text>,
     /// A session with more queued orders is disconnected.
     pub orders_max: usize,
 }
@@ -123,6 +126,10 @@ impl SessionHandle {
         self.orders.try_recv().ok()
     }
 
+    pub(super) fn record_delivery(&self, attempt: &HeldAttempt) {
+        self.link.session.record_delivery(attempt.task, attempt.token);
+    }
+
     /// Returns the input half of the session, for use by the Tokio task that reads from the component.
     pub fn link(&self) -> SessionLink {
         self.link.clone()
@@ -137,18 +144,21 @@ impl Drop for SessionHandle {
 
 impl SessionRegistry {
     pub(super) async fn connect(self: &Arc<Self>, request: Connect) -> Result<SessionHandle, ConnectError> {
-        let Connect { component, register, mut held, resumes, orders_max } = request;
+        let Connect { component, register, mut held, resumes, process, orders_max } = request;
         let connected = async {
             // A request that gets its turn has enough time left to finish.
             let Ok(Ok(_turn)) = timeout(CONNECT_WITHIN / 2, self.connecting.acquire()).await else {
                 return Err(Unavailable::Overloaded { retry_after: Duration::from_secs(1) }.into());
             };
-            let handle = self.open(component.clone(), Kind::Stream, orders_max).await?;
-            for attempt in &held {
-                handle.link.session.record_delivery(attempt.task, attempt.token);
-            }
+            let handle = self.open(component.clone(), Kind::Stream, process.clone(), orders_max).await?;
+            held.iter().for_each(|attempt| handle.record_delivery(attempt));
             handle.link.session.claimed.lock().clone_from(&held);
             self.decided(register).await?;
+            if self.state.rules() >= Rules::V7 {
+                let (session, node) = (handle.link.id(), self.state.node());
+                let open = OpenSession { component, session, node, held, process, resumes };
+                return self.commit_session(handle, Command::OpenSession(Box::new(open))).await;
+            }
             if let Some(previous) = resumes {
                 let assigned = self.take_over(&component, previous).await?;
                 let missed: Vec<_> = assigned.into_iter().filter(|attempt| !held.contains(attempt)).collect();
@@ -202,12 +212,7 @@ impl SessionRegistry {
     pub(super) async fn assigned_to(&self, component: &ComponentId) -> Result<Vec<HeldAttempt>, Unavailable> {
         let component = component.clone();
         let assigned = self.state.archive().inspect(move |state| {
-            let tasks =
-                state.running().get(&component).into_iter().flatten().filter_map(|id| state.tasks.get(id));
-            let attempts = tasks.filter_map(|task| {
-                Some(HeldAttempt { task: task.id, token: task.assignment.as_ref()?.token })
-            });
-            attempts.collect::<Vec<_>>()
+            state.attempts_on(&component).filter_map(orc_domain::Task::held_attempt).collect::<Vec<_>>()
         });
         assigned.await.map_err(|_| Unavailable::ShuttingDown)
     }
@@ -218,6 +223,7 @@ impl SessionRegistry {
         self: &Arc<Self>,
         component: ComponentId,
         kind: Kind,
+        process: Option<Text>,
         orders_max: usize,
     ) -> Result<SessionHandle, ConnectError> {
         let mut ready = self.ready.subscribe();
@@ -230,6 +236,7 @@ impl SessionRegistry {
         }
         let (mut session, orders) = Session::new(SessionId(Uuid::new_v4()), component, kind, orders_max);
         session.stream_silence_max = self.state.config().stream_silence_max();
+        session.process = process;
         let session = Arc::new(session);
         let mut sessions = self.sessions.lock();
         if sessions.len() >= self.options.sessions_max {
@@ -245,9 +252,17 @@ impl SessionRegistry {
         handle: SessionHandle,
         held: Vec<HeldAttempt>,
     ) -> Result<SessionHandle, ConnectError> {
+        let (component, session, node) =
+            (handle.link.component().clone(), handle.link.id(), self.state.node());
+        self.commit_session(handle, Command::ConnectComponent { component, session, node, held }).await
+    }
+
+    async fn commit_session(
+        self: &Arc<Self>,
+        handle: SessionHandle,
+        command: Command,
+    ) -> Result<SessionHandle, ConnectError> {
         let session = &handle.link.session;
-        let (component, node) = (session.component.clone(), self.state.node());
-        let command = Command::ConnectComponent { component, session: session.id, node, held };
         let applied = self.state.wait_applied(self.decided(command).await?);
         tracing::info!(component = %session.component, session = %session.id.0, "component connected");
         let registry = self.clone();
@@ -283,13 +298,17 @@ impl SessionRegistry {
         let (registry, session) = (self.clone(), session.clone());
         self.options.runtime.spawn(async move {
             let outcome = registry.proposer.decide(command, || !session.has_ended()).await;
-            let result = outcome.map(|outcome| outcome.result);
-            if let Some(Err(_)) = result {
-                registry.dismiss(&session, Goodbye::Deregistered);
-            } else if let Some(Ok(Answer::Session { session: current, .. })) = result
-                && current != session.id
-            {
-                registry.dismiss(&session, Goodbye::Superseded);
+            match outcome.map(|outcome| (outcome.rev, outcome.result)) {
+                Some((_, Err(_))) => registry.dismiss(&session, Goodbye::Deregistered),
+                Some((rev, Ok(Answer::Session { session: current, .. }))) if current != session.id => {
+                    // If this node lags for longer, a later check closes the session.
+                    if registry.state.wait_applied(rev).await.is_err() {
+                        session.busy.store(false, Ordering::Release);
+                        return;
+                    }
+                    registry.dismiss_replaced(&session);
+                }
+                Some(_) | None => {}
             }
             session.confirmed.store(false, Ordering::Release);
             session.busy.store(false, Ordering::Release);

@@ -14,7 +14,7 @@ mod registry;
 mod session;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
@@ -60,7 +60,8 @@ impl CoordinatorHandle {
         orders_max: usize,
     ) -> Result<SessionHandle, ConnectError> {
         let (component, register) = (info.id.clone(), Command::RegisterComponent(Box::new(info)));
-        self.connect_with(Connect { component, register, held, resumes: None, orders_max }).await
+        self.connect_with(Connect { component, register, held, resumes: None, process: None, orders_max })
+            .await
     }
 
     /// Like [`CoordinatorHandle::connect`], with all options.
@@ -148,6 +149,14 @@ impl CoordinatorHandle {
     pub fn silences(&self) -> BTreeMap<ComponentId, std::time::Duration> {
         let (sessions, awake_for) = (self.registry.sessions.lock().all(), self.registry.state.awake_for());
         sessions.iter().map(|session| (session.component.clone(), session.silent_for(awake_for))).collect()
+    }
+
+    /// The components that have a streaming session at this node, and did not name their process.
+    pub fn unnamed_processes(&self) -> BTreeSet<ComponentId> {
+        let sessions = self.registry.sessions.lock().all();
+        let unnamed =
+            sessions.iter().filter(|own| own.kind == session::Kind::Stream && own.process.is_none());
+        unnamed.map(|session| session.component.clone()).collect()
     }
 
     pub fn heartbeats(&self) -> Heartbeats {

@@ -255,11 +255,21 @@ impl SessionRegistry {
         self: &Arc<Self>,
         component: &ComponentId,
     ) -> Result<SessionHandle, ConnectError> {
-        let handle = self.open(component.clone(), Kind::Poll, self.options.poll_orders_max).await?;
-        let held = self.assigned_to(component).await?;
-        // The new session keeps the component's running attempts, but does not mark them as delivered. The
-        // component may not have received them in its previous session, so they are delivered again with the
-        // same tokens.
+        let handle = self.open(component.clone(), Kind::Poll, None, self.options.poll_orders_max).await?;
+        // The new session keeps the component's running attempts. The component may not have received them in its
+        // previous session, so they are delivered again with the same tokens.
+        let mut held = self.assigned_to(component).await?;
+        held.retain(|attempt| match self.state.task(&attempt.task) {
+            // After an absence, the poll may come from a new process, which must not repeat exclusive work.
+            Some(task) if task.absence.as_ref().is_some_and(|absence| absence.is_exclusive) => {
+                handle.record_delivery(attempt);
+                true
+            }
+            Some(task) if task.absence.is_some() => {
+                task.assignment.iter().all(|own| own.deadline > self.state.now())
+            }
+            Some(_) | None => true,
+        });
         self.connect_session(handle, held).await
     }
 

@@ -10,8 +10,8 @@ use std::{
 };
 
 use orc_domain::{
-    Command, ComponentId, Effect, HeldAttempt, NodeId, QueuedMessage, SessionEnd, SessionId, TaskId, Text,
-    Token,
+    Command, Component, ComponentId, Effect, HeldAttempt, NodeId, QueuedMessage, SessionEnd, SessionId,
+    TaskId, Text, Token,
 };
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
@@ -132,14 +132,10 @@ impl SessionRegistry {
             Effect::CancelAttempt { component, task, token, reason } => {
                 self.cancel(component, *task, *token, reason)
             }
-            Effect::CloseSession { component, session } => {
+            Effect::CloseSession { session, .. } => {
                 let known = self.sessions.lock().get(*session);
                 if let Some(session) = known {
-                    let forgotten = self.state.component(component).is_none();
-                    self.dismiss(
-                        &session,
-                        if forgotten { Goodbye::Deregistered } else { Goodbye::Superseded },
-                    );
+                    self.dismiss_replaced(&session);
                 }
             }
             Effect::DeliverMessages { component } => {
@@ -197,6 +193,22 @@ impl SessionRegistry {
         // close.
         let _ = session.offer(Order::Bye(why));
         self.forget(session);
+    }
+
+    /// Closes a session that is no longer its component's. A connect request that its process gave up long ago can
+    /// arrive late, and replace the session of that same process. The process must then connect again, and not exit.
+    pub(super) fn dismiss_replaced(&self, session: &Arc<Session>) {
+        let is_own = |row: &Component| {
+            row.process.is_some()
+                && row.process == session.process
+                && row.latest_session() != Some(session.id)
+        };
+        let why = match self.state.component(&session.component) {
+            None => Goodbye::Deregistered,
+            Some(row) if is_own(&row) => Goodbye::Shutdown,
+            Some(_) => Goodbye::Superseded,
+        };
+        self.dismiss(session, why);
     }
 
     /// Removes a session. Returns false if the session was already removed.

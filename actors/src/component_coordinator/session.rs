@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use orc_domain::{ComponentId, HeldAttempt, QueuedMessage, SessionId, TaskId, Token};
+use orc_domain::{ComponentId, HeldAttempt, QueuedMessage, SessionId, TaskId, Text, Token};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -59,6 +59,8 @@ pub(super) struct Session {
     pub(super) kind: Kind,
     /// The limit from `componentTimeout` when the session began, because the component keeps the pace of its welcome.
     pub(super) stream_silence_max: Duration,
+    /// The name of the component's process, if it gave one.
+    pub(super) process: Option<Text>,
     orders: Mutex<Option<mpsc::Sender<Order>>>,
     delivered: Mutex<BTreeMap<TaskId, Delivered>>,
     /// The attempts that the component claimed to be executing when it connected. They stay in this list
@@ -94,6 +96,7 @@ impl Session {
             component,
             kind,
             stream_silence_max: Duration::MAX,
+            process: None,
             orders: Mutex::new(Some(sender)),
             delivered: Mutex::default(),
             claimed: Mutex::default(),
@@ -213,6 +216,11 @@ impl Session {
         let fresh = Delivered { cancelled: true, ..Delivered::new(token) };
         let known = self.delivered.lock().insert(task, fresh);
         !known.is_some_and(|known| known.token == token && known.cancelled)
+    }
+
+    /// Whether a cancelled attempt meets the condition.
+    pub(super) fn has_cancelled(&self, is_wanted: impl Fn(&TaskId) -> bool) -> bool {
+        self.delivered.lock().iter().any(|(task, known)| known.cancelled && is_wanted(task))
     }
 
     /// The delivered attempts that have not ended.

@@ -20,6 +20,8 @@ use crate::{
 
 /// The timer wakes at least this often, because the cluster's clock may jump ahead.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
+/// A longer pause of the timer counts as an outage.
+const STALL_MIN: Duration = Duration::from_secs(3);
 /// All workers reconnect at once after an election. The new leader therefore renews their grace once more for
 /// every so many sessions, each time after half of the grace.
 const SESSIONS_PER_RENEWAL: usize = 500;
@@ -64,6 +66,7 @@ impl Clock {
         let mut due = self.state.next_due();
         let (mut leadership, mut is_new) = (self.state.leadership(), true);
         let (mut renewals_left, mut renewed_at) = (0, Instant::now());
+        let mut looped_at = Instant::now();
         loop {
             if !*is_leader.borrow_and_update() {
                 is_new = true;
@@ -72,7 +75,9 @@ impl Clock {
                 }
                 continue;
             }
-            is_new |= leadership.borrow_and_update().has_changed();
+            // A leader that was frozen, or could commit nothing, has heard no worker either.
+            let pause = std::mem::replace(&mut looped_at, Instant::now()).elapsed();
+            is_new |= leadership.borrow_and_update().has_changed() || pause > STALL_MIN;
             if is_new {
                 let sessions = self.state.components().iter().filter(|row| row.session.is_some()).count();
                 renewals_left = 1 + RENEWALS_MAX.min(sessions / SESSIONS_PER_RENEWAL);
@@ -101,14 +106,17 @@ impl Clock {
         }
     }
 
-    /// Time without a leader must not count toward a grace period. Returns false after a failure.
+    /// Time without a leader must not end a grace period or a time limit. Returns false after a failure.
     async fn renew_grace(&self) -> bool {
         if self.state.rules() < Rules::V5 {
             return true;
         }
         let stops = |effect: &Effect| matches!(effect, Effect::CancelAttempt { .. });
         let has_lost = self.state.components().iter().any(|row| row.status() == ComponentStatus::Lost);
-        if !has_lost && !self.state.outstanding().await.iter().any(stops) {
+        let end = self.state.now() + self.state.config().disconnect_grace;
+        let is_pressing =
+            self.state.rules() >= Rules::V7 && self.state.next_due().borrow().is_some_and(|at| at < end);
+        if !has_lost && !is_pressing && !self.state.outstanding().await.iter().any(stops) {
             return true;
         }
         if self.proposer.decide_as_leader(Command::RenewGrace).await.is_some() {

@@ -51,8 +51,14 @@ async fn an_attempt_not_reported_as_held_is_retried() {
 
 async fn resume(cluster: &Cluster, previous: SessionId, held: Vec<HeldAttempt>) -> SessionHandle {
     let register = Command::RegisterComponent(Box::new(component("ann", 4)));
-    let request =
-        Connect { component: component_id("ann"), register, held, resumes: Some(previous), orders_max: 64 };
+    let request = Connect {
+        component: component_id("ann"),
+        register,
+        held,
+        resumes: Some(previous),
+        process: None,
+        orders_max: 64,
+    };
     cluster.node(2).coordinator.connect_with(request).await.expect("the component connects")
 }
 
@@ -180,6 +186,25 @@ async fn an_attempt_that_ends_while_effects_are_missed_is_cancelled() {
     cluster.accept(create).await;
     assert_eq!(next_task(&mut session).await.0, later, "no other attempt is cancelled");
     cluster.complete(running, current, "1").await.expect("the other attempt is not affected");
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_connect_request_of_the_same_process_does_not_tell_it_to_exit() {
+    let cluster = Cluster::of(2);
+    cluster.accept(Command::RaiseRules { to: Rules::LATEST }).await;
+    let connect = async |node, process: &str| {
+        let register = Command::RegisterComponent(Box::new(component("ann", 4)));
+        let (component, process) = (component_id("ann"), Some(process.into()));
+        let request =
+            Connect { component, register, held: Vec::new(), resumes: None, process, orders_max: 64 };
+        cluster.node(node).coordinator.connect_with(request).await.expect("the component connects")
+    };
+    let mut current = connect(1, "one").await;
+    let mut late = connect(2, "one").await;
+    assert_eq!(next(&mut current).await, Some(Order::Bye(Goodbye::Shutdown)));
+    let _successor = connect(1, "two").await;
+    assert_eq!(next(&mut late).await, Some(Order::Bye(Goodbye::Superseded)));
     cluster.shutdown().await;
 }
 

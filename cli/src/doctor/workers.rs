@@ -2,7 +2,7 @@
 
 use orc_client::{
     Client, Error,
-    wire::{ComponentView, ComponentsQuery, abilities},
+    wire::{ComponentReport, ComponentsQuery, abilities},
 };
 
 use super::checks::{Finding, Severity};
@@ -10,10 +10,10 @@ use super::checks::{Finding, Severity};
 pub(super) async fn check(client: &Client) -> Result<Vec<Finding>, Error> {
     let query =
         ComponentsQuery { status: Some("connected,draining".to_owned()), ..ComponentsQuery::default() };
-    Ok(client.components().list(&query).await?.items.iter().filter_map(finding).collect())
+    Ok(client.components().reports(&query).await?.items.iter().filter_map(finding).collect())
 }
 
-fn finding(worker: &ComponentView) -> Option<Finding> {
+fn finding(ComponentReport { component: worker, load, .. }: &ComponentReport) -> Option<Finding> {
     let has = |ability: abilities::Ability| worker.labels.contains_key(ability.label);
     let (fault, fix) = match worker.labels.get(abilities::UNFIT_LABEL) {
         Some(fault) => (
@@ -27,6 +27,12 @@ fn finding(worker: &ComponentView) -> Option<Finding> {
         None if has(abilities::CHECKPOINT) && !has(abilities::JOB) => (
             "runs an older program, which logs masked values and whose jobs cannot start again".to_owned(),
             "after the nodes, install the new program there, and end the worker with `orc component drain`",
+        ),
+        None if load.older_protocol && !worker.capabilities.is_empty() => (
+            "speaks an older protocol: after a broken connection, its work can time out although it ended in time, and \
+             a task that it never received can count as lost"
+                .to_owned(),
+            "after the nodes, install the new program or library there, and end the worker with `orc component drain`",
         ),
         None => return None,
     };

@@ -111,6 +111,13 @@ pub enum RunsCommand {
     /// Ends a run and its child runs immediately, without a grace period or handlers
     #[command(alias = "t", after_help = "Example:\n  orc runs terminate @last --reason 'stuck'")]
     Terminate(RunActionArgs),
+    /// Gives up the steps whose worker is absent, which frees the run's group or environment. Make sure first that
+    /// their work has ended
+    #[command(after_help = "Example:\n  orc runs release run_01JD2")]
+    Release {
+        /// Run id, a unique prefix of one, or @last
+        id: String,
+    },
     /// Sends a signal to a run. The signal is stored until a step receives it
     #[command(after_help = "Example:\n  orc runs signal @last deploy '{\"version\": \"1.2\"}'")]
     Signal {
@@ -304,6 +311,14 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RunsCommand) -> Res
         RunsCommand::Delete(args) => apply_action(global, out, &client, BatchAction::Delete, args).await,
         RunsCommand::Terminate(args) => {
             apply_action(global, out, &client, BatchAction::Terminate, args).await
+        }
+        RunsCommand::Release { id } => {
+            let run = with_timeout(global, handle(global, &client, &id)).await?;
+            print_status(
+                out,
+                run.id().to_owned(),
+                with_timeout(global, async { Ok(run.release().await?) }).await?,
+            )
         }
         RunsCommand::Signal { id, name, data } => {
             let run = with_timeout(global, handle(global, &client, &id)).await?;

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use clap::Args;
 use orc_client::{
-    Client, RunStatus, Workflow,
+    Client, RunHandle, RunStatus, Start, Workflow,
     wire::{LinkedRun, Priority, RunReport, RunStarted, RunView, codes, trace::TraceContext},
 };
 use orc_domain::{ClusterConfig, Labels};
@@ -70,6 +70,12 @@ pub struct RunArgs {
     /// Reuses the workflow's active run with this dedupe value, if there is one
     #[arg(long, value_name = "WORD")]
     dedupe: Option<String>,
+    /// Sends this signal to the run with the dedupe value, in the same call that starts it if necessary
+    #[arg(long, value_name = "NAME", requires = "dedupe")]
+    signal: Option<String>,
+    /// Data of the signal: JSON, or plain text if it is not valid JSON
+    #[arg(long, value_name = "DATA", requires = "signal")]
+    signal_data: Option<String>,
     /// Overrides the concurrency group that the workflow defines
     #[arg(long, value_name = "NAME")]
     concurrency_key: Option<String>,
@@ -139,7 +145,7 @@ pub(crate) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(),
     if !trigger.is_empty() {
         start = start.trigger(Value::Object(trigger));
     }
-    let sent = with_timeout(global, async { Ok(start.send_told().await?) }).await;
+    let sent = with_timeout(global, send(start, args.signal.as_deref(), args.signal_data.as_deref())).await;
     let (handle, started) = sent.map_err(|failure| suggest_runs_command(failure, &args.workflow))?;
     ids::remember(&client, handle.id());
     let stop = args.watch.then(interrupted);
@@ -149,6 +155,17 @@ pub(crate) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(),
     }
     out.hint(&format!("watch it: orc runs watch {}", handle.id()));
     Ok(())
+}
+
+async fn send(
+    start: Start,
+    signal: Option<&str>,
+    data: Option<&str>,
+) -> Result<(RunHandle, RunStarted), Failure> {
+    Ok(match signal {
+        Some(name) => start.signal(name, &values::exact_json_or_text(data.unwrap_or("null"))).await?,
+        None => start.send_told().await?,
+    })
 }
 
 async fn dry_run(

@@ -12,7 +12,8 @@ use tokio::time::timeout;
 
 use super::handler::{StopHandle, StopReason, TaskCtx, TaskError, TaskHandler};
 use crate::wire::session::{Complete, ComponentMessage, Fail};
-use crate::wire::{Raw, codes};
+use crate::wire::setup::WithVars;
+use crate::wire::{Ending, Raw, WaitFor, codes};
 
 /// The maximum size of a result that the cluster stores, in bytes.
 const RESULT_MAX: usize = 256 * 1024;
@@ -51,6 +52,28 @@ pub(super) async fn run(
             Fail { output, ..failure(task_id, token, error) }.into()
         }
     }
+}
+
+/// Adds the optional fields to the result of an attempt that has just ended.
+pub(super) fn report(
+    message: ComponentMessage,
+    ctx: &TaskCtx,
+    stop: &StopHandle,
+) -> WithVars<ComponentMessage> {
+    let (vars, mut ending) = match &message {
+        ComponentMessage::Fail(fail) if fail.error.code == codes::TASK_PARKED => {
+            (None, Ending::wait(WaitFor::Answer))
+        }
+        ComponentMessage::Fail(_) if !stop.is_stopped() => (None, ctx.ending()),
+        ComponentMessage::Fail(_) => (None, Ending::default()),
+        _ => (ctx.vars(), Ending::default()),
+    };
+    // A handler that blocks its thread can outlast its deadline unnoticed.
+    let has_time = ctx.deadline().is_none_or(|deadline| !deadline.time_left().is_zero());
+    ending.in_time = Some(has_time && !stop.is_stopped());
+    let mut report = WithVars::new(message, vars);
+    report.ending = ending;
+    report
 }
 
 /// The message that reports a failed attempt.

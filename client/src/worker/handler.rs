@@ -21,7 +21,7 @@ use crate::Client;
 use crate::wire::session::{AttemptRef, Logged, TaskOrder};
 use crate::wire::setup::{Grace, Setup, TaskCredential, TaskSecrets};
 use crate::wire::trace::TraceContext;
-use crate::wire::{ErrorBody, LogStream, Raw, codes};
+use crate::wire::{Ending, ErrorBody, LogStream, Raw, codes};
 
 /// The maximum length of an error message in bytes. Longer messages are truncated.
 const MESSAGE_MAX: usize = 64 * 1024;
@@ -117,6 +117,10 @@ impl StopHandle {
         });
     }
 
+    pub(super) fn is_stopped(&self) -> bool {
+        self.0.borrow().is_some()
+    }
+
     /// Returns once the attempt has been asked to stop.
     pub(super) async fn stopped(&self) -> StopReason {
         stopped(self.0.subscribe()).await
@@ -156,6 +160,7 @@ struct Report {
     /// The output to report if the attempt fails.
     left: Option<Raw>,
     vars: BTreeMap<String, Raw>,
+    ending: Ending,
 }
 
 impl TaskCtx {
@@ -297,6 +302,16 @@ impl TaskCtx {
     /// up. The output is ignored if it cannot be serialized as JSON or is larger than 256 KiB.
     pub fn leave<T: Serialize + ?Sized>(&self, output: &T) {
         self.report.lock().left = encode(output).ok();
+    }
+
+    /// Says that the error which the handler returns next is no verdict on the task: the task waits, or this worker
+    /// is unfit. The attempt then does not count towards the task's `retry.limit`.
+    pub fn end_without_verdict(&self, ending: Ending) {
+        self.report.lock().ending = ending;
+    }
+
+    pub(super) fn ending(&self) -> Ending {
+        self.report.lock().ending
     }
 
     /// Keeps the result of a cancelled handler as the attempt's output, unless the handler has left another.

@@ -25,7 +25,7 @@ use crate::wire::session::{
     AttemptRef, Bye, ByeReason, CancelOrder, ComponentMessage, Drain, Heartbeat, NOT_LEADER, NodeMessage,
     Reply, TaskOrder, encode_frame,
 };
-use crate::wire::setup::{WithSetup, WithVars};
+use crate::wire::setup::WithSetup;
 use crate::{backoff, leader};
 
 /// How long a drained worker waits for the node's `bye` message.
@@ -82,7 +82,9 @@ pub(super) struct Runtime {
     /// Since when the worker has had nothing to do.
     idle_since: Option<Instant>,
     has_had_workspace: bool,
-    /// The id of the latest session, whose attempts the next session takes over.
+    /// The random name by which the cluster recognises this worker after a break.
+    process: String,
+    /// The id of the latest session. Nodes of release 0.3.0 use it instead of `process`.
     resumes: Option<String>,
     /// The earliest time of a move away from a node that is ready.
     moves_after: Instant,
@@ -113,6 +115,7 @@ impl Runtime {
             is_retiring: false,
             idle_since: None,
             has_had_workspace: false,
+            process: uuid::Uuid::now_v7().simple().to_string(),
             resumes: None,
             turns: Turns::default(),
             moves_after: Instant::now(),
@@ -209,13 +212,14 @@ impl Runtime {
             sleep(backoff::pause(rounds - 1)).await;
         }
         let mut path = paths::fill(paths::COMPONENT_CONNECT, &self.worker.id);
+        path.extend(["?process=", &self.process]);
+        path.extend(self.resumes.iter().flat_map(|session| ["&resume=", session]));
         let leader = self.worker.client.leader();
         if leader.is_active() {
             if searches && let Some(found) = leader.find().await {
                 *position = found;
             }
-            path.push_str("?follow=leader");
-            path.extend(self.resumes.iter().flat_map(|session| ["&resume=", session]));
+            path.push_str("&follow=leader");
         }
         self.worker.fault.mark_unchanged();
         let hello = encode_frame([&ComponentMessage::Hello(self.worker.hello(self.held.refs()))]);
@@ -471,12 +475,9 @@ impl Runtime {
         let turns = self.turns.clone();
         let work = tokio::spawn(async move {
             // Each `async fn` that took the future by value would double its size.
-            let attempt = pin!(attempt::run(handler, &ctx, handle, payload, grace));
+            let attempt = pin!(attempt::run(handler, &ctx, handle.clone(), payload, grace));
             let message = turns.run(attempt).await;
-            let line = match ctx.vars().filter(|_| matches!(message, ComponentMessage::Complete(_))) {
-                None => encode_frame([&message]).into(),
-                vars => encode_frame([&WithVars::new(message, vars)]).into(),
-            };
+            let line = encode_frame([&attempt::report(message, &ctx, &handle)]).into();
             // Sending fails only if the worker has been dropped, and then the result is not needed.
             ended.send(AttemptResult { task_id: name, token, line }).await.ok();
         });

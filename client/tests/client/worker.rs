@@ -109,7 +109,7 @@ async fn results_and_replies_reach_the_node() {
     let cases = [
         (
             r#""action":"double","payload":21"#,
-            r#"{"type":"complete","taskId":"t","token":TOKEN,"output":42}"#,
+            r#"{"type":"complete","taskId":"t","token":TOKEN,"output":42,"inTime":true}"#,
         ),
         (r#""action":"nope""#, "ACTION_UNKNOWN"),
         (r#""action":"double","payload":"x""#, "INVALID_PAYLOAD"),
@@ -188,7 +188,7 @@ async fn a_broken_session_loses_neither_attempts_nor_results() {
     session.accept("u", 8).await;
     fixture.gate.add_permits(1);
     let result = session.line().await.expect("a result");
-    assert_eq!(result, r#"{"type":"complete","taskId":"t","token":7,"output":{"token":7}}"#);
+    assert_eq!(result, r#"{"type":"complete","taskId":"t","token":7,"output":{"token":7},"inTime":true}"#);
     session.send(r#"{"type":"retry","taskId":"t","token":7,"retryAfter":1}"#).await;
     assert_eq!(session.line().await.as_ref(), Some(&result), "the result is sent again on request");
     drop(session);
@@ -286,7 +286,9 @@ async fn a_worker_uses_the_path_of_a_proxy_and_outlasts_its_errors() {
     let client = Client::builder().nodes([format!("{}/orc/", proxy.url)]).build().expect("a node");
     let end = with_timeout("the end", Worker::new(client).id("w").run(pending())).await;
     assert!(matches!(&end, Err(WorkerError::Refused(problem)) if problem.detail == "Log in"), "{end:?}");
-    assert_eq!(proxy.requests()[0].line, "GET /orc/api/v1/components/w/connect");
+    let requests = proxy.requests();
+    assert!(requests[0].line.starts_with("GET /orc/api/v1/components/w/connect?process="));
+    assert_eq!(requests[0].line, requests[1].line, "a process keeps its name");
 }
 
 #[tokio::test]

@@ -421,6 +421,14 @@ pub enum Command {
     /// Like [`Command::DecideApproval`], with the digest of the request. It also answers questions.
     DecideShown(Box<crate::ShownDecision>),
     Budget(Box<crate::BudgetCommand>),
+    /// A worker reports how an attempt has ended. Older rules have a command for each kind of result.
+    EndAttempt(Box<crate::AttemptEnd>),
+    /// Like [`Command::ConnectComponent`], but a returning process also keeps the attempts that it has not received.
+    OpenSession(Box<crate::OpenSession>),
+    /// Gives up the absent attempts inside a run, and with them its groups and environments.
+    ReleaseRun {
+        run: RunId,
+    },
 }
 
 const SCHEDULING: Feature = Feature { rules_min: Rules::V3, name: "a rate limit or fairness key" };
@@ -440,6 +448,11 @@ impl Command {
             Command::ResumeRun { run, .. } => Operation::ResumeRun.on_run(*run),
             Command::TerminateRun { run, .. } => Operation::TerminateRun.on_run(*run),
             Command::SignalRun { run, .. } => Operation::SignalRun.on_run(*run),
+            Command::ReleaseRun { run } => {
+                Operation::ReleaseRun.on_run(*run).since(Rules::V7, "releasing a run")
+            }
+            Command::EndAttempt(_) => unaudited().since(Rules::V7, "this report"),
+            Command::OpenSession(_) => unaudited().since(Rules::V7, "this session"),
             Command::PlayStep { run, .. } => {
                 Operation::PlayStep.on_run(*run).since(Rules::V3, "a manual step")
             }
@@ -735,4 +748,5 @@ operations! {
     RemoveEnvironment => "environment.remove",
     ActForRun => "run.act",
     RaiseBudget => "budget.raise",
+    ReleaseRun => "run.release",
 }

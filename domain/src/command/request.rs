@@ -89,6 +89,10 @@ pub struct CreateRun {
     /// The [masked values](crate::Run::masks) of the run whose results or inputs this run gets.
     pub masks: Vec<Json>,
     pub lost_work: Option<LostWork>,
+    /// The signals of the run that this run retries.
+    pub mailbox: Option<Box<crate::Mailbox>>,
+    /// The name and data of a signal for the new run, or for the live run with the same `dedupe` key.
+    pub signal: Option<Box<(Text, Json)>>,
 }
 
 layout! {
@@ -102,6 +106,8 @@ layout! {
     7 since V5: binding;
     8 since V6: masks;
     9 since V6: lost_work;
+    10 since V7: mailbox;
+    11 since V7: signal;
 }
 
 impl CreateRun {
@@ -130,6 +136,8 @@ impl CreateRun {
             membership: None,
             masks: Vec::new(),
             lost_work: None,
+            mailbox: None,
+            signal: None,
         }
     }
 }

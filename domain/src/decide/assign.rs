@@ -8,7 +8,7 @@ use crate::{
     event::Event,
     model::{
         component::Component,
-        ids::{Priority, TaskId, Token},
+        ids::{Priority, TaskId, Timestamp, Token},
         run::RunStatus,
         share::Share,
         step::StepOutcome,
@@ -78,17 +78,20 @@ fn start(state: &State, task: &Task, worker: &Component) -> Event {
     if let Some(first) = stalled::wake(state, task.id).or_else(|| workspace::bind(task, worker)) {
         return first;
     }
-    let time_left = task.time_left.filter(|_| task.repeated_step().is_none());
-    let deadline = state.meta.now + time_left.unwrap_or(task.timeout);
+    let token = Token(state.meta.token.0 + 1);
     Event::TaskAssigned {
         task: task.id,
         component: worker.id.clone(),
-        token: Token(state.meta.token.0 + 1),
-        deadline: task
-            .total_deadline()
-            .filter(|_| task.repeated_step().is_none())
-            .map_or(deadline, |total| total.min(deadline)),
+        token,
+        deadline: deadline(state, task),
     }
+}
+
+/// The deadline of an attempt that begins now.
+pub(super) fn deadline(state: &State, task: &Task) -> Timestamp {
+    let is_own = task.repeated_step().is_none();
+    let deadline = state.meta.now + task.time_left.filter(|_| is_own).unwrap_or(task.timeout);
+    task.total_deadline().filter(|_| is_own).map_or(deadline, |total| total.min(deadline))
 }
 
 /// The share whose turn it is competes with the tasks that have none. The task at the front then selects an
@@ -165,7 +168,7 @@ pub(super) fn has_free_worker(state: &State, task: &Task) -> bool {
     worker_for(state, &ReadyQueue::of(task)).is_some()
 }
 
-fn worker_for<'a>(state: &'a State, queue: &ReadyQueue<'_>) -> Option<&'a Component> {
+pub(super) fn worker_for<'a>(state: &'a State, queue: &ReadyQueue<'_>) -> Option<&'a Component> {
     let ReadyQueue { action, labels, .. } = *queue;
     if state.meta.paused_actions.contains(action)
         || state.indexes.scheduler.is_limited(action)
@@ -179,6 +182,7 @@ fn worker_for<'a>(state: &'a State, queue: &ReadyQueue<'_>) -> Option<&'a Compon
         false => worker.has_labels(labels),
     };
     let free = state.indexes.workers.free_for(action, labels);
+    let free = free.filter(|id| !(queue.source.is_suspect && state.indexes.runs_suspect(id)));
     free.filter_map(|id| state.components.get(id)).filter(fits).find(|worker| serves(state, worker, queue))
 }
 

@@ -61,7 +61,7 @@ pub(super) enum StepInput<'a> {
 
 /// The context for a decision about a step: the step, its run and its definition.
 #[derive(Clone, Copy)]
-pub(super) struct StepContext<'a> {
+pub(crate) struct StepContext<'a> {
     pub(super) state: &'a State,
     pub(super) run: &'a Run,
     pub(super) definition: &'a Definition,
@@ -69,7 +69,7 @@ pub(super) struct StepContext<'a> {
 }
 
 impl<'a> StepContext<'a> {
-    pub(super) fn new(state: &'a State, run: &'a Run, place: StepIx) -> Self {
+    pub(crate) fn new(state: &'a State, run: &'a Run, place: StepIx) -> Self {
         StepContext { state, run, definition: step::definition(state, run), place }
     }
 
@@ -78,7 +78,7 @@ impl<'a> StepContext<'a> {
         &self.run.steps[usize::from(self.place)]
     }
 
-    pub(super) fn step(&self) -> &'a StepDef {
+    pub(crate) fn step(&self) -> &'a StepDef {
         &self.definition.block(self.run.block)[usize::from(self.place)]
     }
 

@@ -5,7 +5,7 @@ use alloc::format;
 
 use crate::{
     AccessCommand, AccessMode, AccessRejection, Author, Caller, Command, ComponentId, CreateRun, Event,
-    LOCAL_NAME, MessageCommand, Rejection, State, Text, TokenKind, USER_LABEL,
+    LOCAL_NAME, MessageCommand, Rejection, State, TaskId, Text, Token, TokenKind, USER_LABEL,
     decide::{Decided, access, component, legacy, trust},
     model::component::{REPOSITORIES_LABEL, WORKFLOWS_LABEL},
     state::access::add_starter,
@@ -100,21 +100,21 @@ fn approver(command: &Command) -> Option<&Text> {
 
 /// The component for which a command speaks. A stale result has none, and is rejected as stale.
 fn acting_component<'a>(state: &'a State, command: &'a Command) -> Option<&'a ComponentId> {
+    let assignee = |task: &TaskId, token: &Token| {
+        let assignment = state.tasks.get(task)?.assignment.as_ref()?;
+        (assignment.token == *token).then_some(&assignment.component)
+    };
     match command {
         Command::ConnectComponent { component, .. } | Command::ReconnectComponent { component, .. } => {
             Some(component)
         }
+        Command::OpenSession(open) => Some(&open.component),
         Command::CompleteTask { task, token, .. }
         | Command::CompleteTaskWithVars { task, token, .. }
         | Command::FailTask { task, token, .. }
-        | Command::FailTaskWithOutput { task, token, .. } => {
-            let assignment = state.tasks.get(task)?.assignment.as_ref()?;
-            (assignment.token == *token).then_some(&assignment.component)
-        }
-        Command::AskQuestion(ask) => {
-            let assignment = state.tasks.get(&ask.task)?.assignment.as_ref()?;
-            (assignment.token == ask.token).then_some(&assignment.component)
-        }
+        | Command::FailTaskWithOutput { task, token, .. } => assignee(task, token),
+        Command::EndAttempt(end) => assignee(&end.task, &end.token),
+        Command::AskQuestion(ask) => assignee(&ask.task, &ask.token),
         Command::Message(
             MessageCommand::Acknowledge { message, .. } | MessageCommand::Return { message, .. },
         ) => state.indexes.messages.place_of(*message).map(|(component, _)| component),

@@ -4,8 +4,9 @@ use alloc::{boxed::Box, vec, vec::Vec};
 use core::time::Duration;
 
 use crate::{
+    AttemptEvent, OpenSession, Workspace,
     command::{rejection::Rejection, request::RegisterComponent},
-    decide::{Decided, caller, health, task},
+    decide::{Decided, absence, assign, caller, health, task},
     event::Event,
     model::{
         access::USER_LABEL,
@@ -47,12 +48,39 @@ pub(super) fn connect(
     node: NodeId,
     held: &[HeldAttempt],
 ) -> Decided {
-    let component = known(state, id)?;
-    if component.live_session().is_some_and(|live| live.id == session) {
+    let (component, held) = (id.clone(), held.to_vec());
+    open_session(state, &OpenSession { component, session, node, held, process: None, resumes: None })
+}
+
+pub(super) fn open_session(state: &State, open: &OpenSession) -> Decided {
+    let (id, component) = (&open.component, known(state, &open.component)?);
+    if component.live_session().is_some_and(|live| live.id == open.session) {
         return Ok(Vec::new());
     }
-    let session = Session { id: session, node, connected_at: state.meta.now, lost_until: None };
-    Ok(vec![Event::ComponentConnected { component: id.clone(), session, held: held.to_vec() }])
+    let latest = component.latest_session();
+    let is_same_process = (open.process.is_some() && open.process == component.process)
+        || (open.resumes.is_some() && open.resumes == latest);
+    let (mut events, mut held) = (Vec::new(), open.held.clone());
+    // The process would name an attempt that it had received. The node sends the others again, with the same tokens.
+    for missed in state.attempts_on(id).filter(|task| is_same_process && !task.is_among(&open.held)) {
+        events
+            .push(AttemptEvent::Resent { task: missed.id, deadline: assign::deadline(state, missed) }.into());
+        held.extend(missed.held_attempt());
+    }
+    let is_back =
+        is_same_process || latest == Some(open.session) || (open.process.is_none() && !held.is_empty());
+    if state.has(RuleChange::AbsentWorkersAreAwaited)
+        && !is_back
+        && (component.draining || open.process != component.process)
+    {
+        events.push(
+            AttemptEvent::ProcessStarted { component: id.clone(), process: open.process.clone() }.into(),
+        );
+    }
+    let session =
+        Session { id: open.session, node: open.node, connected_at: state.meta.now, lost_until: None };
+    events.push(Event::ComponentConnected { component: id.clone(), session, held });
+    Ok(events)
 }
 
 pub(super) fn reconnect(
@@ -67,7 +95,7 @@ pub(super) fn reconnect(
         return Ok(Vec::new());
     }
     let mut events = connect(state, id, session, node, held)?;
-    if component.draining && component.session.is_none() {
+    if component.draining && component.session.is_none() && !state.has(RuleChange::AbsentWorkersAreAwaited) {
         // The session was wrongly considered lost, and the same process is still connected. A new connection
         // normally ends the draining, so mark the component as draining again.
         events.push(Event::ComponentDraining(id.clone(), component.drain_until));
@@ -107,7 +135,11 @@ pub(super) fn renew_grace(state: &State) -> Vec<Event> {
         let session = component.session.as_ref().filter(|session| session.lost_until.is_some())?;
         Some(lost(state, component, session))
     });
-    renewed.chain(state.components.iter().flat_map(|(id, _)| task::renew_grace(state, id))).collect()
+    let stopping = state.components.iter().flat_map(|(id, _)| task::renew_grace(state, id));
+    let until = state.meta.now + state.config().disconnect_grace;
+    let is_pressing =
+        state.has(RuleChange::OutagesExpireNothing) && state.next_due().is_some_and(|at| at < until);
+    renewed.chain(stopping).chain(is_pressing.then(|| AttemptEvent::LimitsRenewed { until }.into())).collect()
 }
 
 /// Closes all sessions immediately, including lost sessions that are still in their grace period.
@@ -155,9 +187,16 @@ pub(super) fn due(state: &State, id: &ComponentId) -> Vec<Event> {
         return [vec![Event::DrainTimedOut(id.clone())], attempts].concat();
     }
     if component.forgotten_at().is_some_and(|at| at <= state.meta.now) {
-        return vec![Event::ComponentDeregistered(id.clone())];
+        // Only a person may release absent attempts by removing their worker.
+        let until = state.meta.now + Workspace::absence_max(state.config());
+        return vec![match state.indexes.absent_on.contains_key(id) {
+            true => AttemptEvent::WorkerAwaited { component: id.clone(), until }.into(),
+            false => Event::ComponentDeregistered(id.clone()),
+        }];
     }
-    [vec![Event::ComponentDisconnected(id.clone())], health::component_not_reconnected(state, id)].concat()
+    let absent = absence::after_grace(state, component);
+    [absent, vec![Event::ComponentDisconnected(id.clone())], health::component_not_reconnected(state, id)]
+        .concat()
 }
 
 pub(super) fn deregister(state: &State, id: &ComponentId) -> Decided {

@@ -5,7 +5,7 @@ use alloc::{format, string::ToString, vec, vec::Vec};
 
 use crate::{
     command::rejection::Rejection,
-    decide::{Decided, run::live, step},
+    decide::{Decided, begin::StepContext, rivals, run::live, step},
     event::Event,
     model::{
         following::{EventCursor, EventInbox, EventWait, SkippedStarts},
@@ -39,7 +39,13 @@ pub(super) fn deliver_event(
         step.status == StepStatus::Waiting
             && matches!(step.work.as_deref(), Some(Work::Event(wait)) if accepts(wait))
     };
-    if seq > state.meta.seq || run.steps.get(usize::from(step)).filter(waits).is_none() {
+    // The leader offers a stored event again, but any other event only once.
+    let must_wait = || {
+        since_run
+            && state.has(crate::RuleChange::SignalsAreKept)
+            && !rivals::may_take_input(StepContext::new(state, run, step))
+    };
+    if seq > state.meta.seq || run.steps.get(usize::from(step)).filter(waits).is_none() || must_wait() {
         return Err(Rejection::EventNotAwaited { run: id, step });
     }
     let failed = |failure| vec![Event::StepEnded { run: id, step, outcome: StepOutcome::Failed(failure) }];

@@ -4,7 +4,7 @@
 use alloc::{format, string::String, vec, vec::Vec};
 
 use crate::{
-    decide::{begin::StepContext, child, handler, step},
+    decide::{begin::StepContext, child, handler, rivals::arrival_of_input, step},
     event::Event,
     model::{
         control::FlowEvent,
@@ -18,9 +18,9 @@ use crate::{
 
 /// A group with a `join`.
 #[derive(Clone, Copy)]
-struct JoinGroup<'a> {
+pub(super) struct JoinGroup<'a> {
     context: StepContext<'a>,
-    join: Join,
+    pub(super) join: Join,
     members: &'a [StepIx],
 }
 
@@ -32,13 +32,19 @@ pub(super) fn intercept(context: StepContext<'_>) -> Option<Vec<Event>> {
         return Some(group.end().map_or_else(Vec::new, |end| [vec![joined], end].concat()));
     }
     let group = JoinGroup::around(context).filter(|group| group.join.cancel)?;
-    let is_decided = group.has_ended() || group.winners().count() >= group.join.count as usize;
-    is_decided.then(|| vec![context.ended(StepOutcome::Cancelled(group.reason()))])
+    group.is_decided().then(|| vec![context.ended(StepOutcome::Cancelled(group.reason()))])
 }
 
 /// Whether the step is a member of a group that has already completed or failed.
 pub(super) fn is_surplus(context: StepContext<'_>) -> bool {
     JoinGroup::around(context).is_some_and(JoinGroup::has_ended)
+}
+
+/// The members that a join drops when it ends.
+pub(crate) fn losers(group: StepContext<'_>) -> Vec<StepIx> {
+    let Some(group) = JoinGroup::at(group).filter(|group| group.join.cancel) else { return Vec::new() };
+    let winners = group.ranked_winners();
+    group.members.iter().copied().filter(|member| !winners.contains(member)).collect()
 }
 
 pub(super) fn cancel_members(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
@@ -54,12 +60,12 @@ impl<'a> JoinGroup<'a> {
         Some(JoinGroup { context, join, members })
     }
 
-    fn around(member: StepContext<'a>) -> Option<Self> {
+    pub(super) fn around(member: StepContext<'a>) -> Option<Self> {
         let place = join_of(member.definition.block(member.run.block), member.place)?;
         JoinGroup::at(StepContext { place, ..member })
     }
 
-    fn members(self) -> impl Iterator<Item = StepContext<'a>> {
+    pub(super) fn members(self) -> impl Iterator<Item = StepContext<'a>> {
         self.members.iter().map(move |place| StepContext { place: *place, ..self.context })
     }
 
@@ -71,6 +77,17 @@ impl<'a> JoinGroup<'a> {
 
     fn has_ended(self) -> bool {
         matches!(self.context.progress().status, StepStatus::Completed | StepStatus::Failed)
+    }
+
+    pub(super) fn is_decided(self) -> bool {
+        self.has_ended() || self.winners().count() >= self.join.count as usize
+    }
+
+    /// The members that the join needs, in the order in which they ended.
+    fn ranked_winners(self) -> Vec<StepIx> {
+        let mut winners: Vec<StepContext<'_>> = self.winners().collect();
+        winners.sort_by_cached_key(|member| (member.progress().ended_at, arrival_of_input(*member)));
+        winners.iter().take(self.join.count as usize).map(|member| member.place).collect()
     }
 
     fn reason(self) -> Text {
@@ -128,9 +145,7 @@ impl<'a> JoinGroup<'a> {
     fn output(self) -> Json {
         let StepContext { run, definition, .. } = self.context;
         let steps = definition.block(run.block);
-        let mut winners: Vec<StepIx> = self.winners().map(|member| member.place).collect();
-        winners.sort_by_key(|place| run.steps[usize::from(*place)].ended_at);
-        winners.truncate(self.join.count as usize);
+        let winners = self.ranked_winners();
         // Step ids need no JSON escaping.
         let ids: Vec<String> =
             winners.iter().map(|place| format!("\"{}\"", steps[usize::from(*place)].id)).collect();

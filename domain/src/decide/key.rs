@@ -55,10 +55,13 @@ pub(super) fn write(state: &State, write: &KeyWrite) -> Result<KeyChange, Reject
 fn change(state: &State, key: &StateKey, known: Option<&KeyRecord>, origin: ChangeOrigin) -> KeyChange {
     // A key without a record may have been deleted and evicted earlier. To avoid reusing a version number,
     // start above the highest version that any evicted key had.
-    let version = known.map_or(state.meta.version_forgotten, |record| record.version) + 1;
+    let floor = state.version_gaps().last().map_or(0, |gap| gap.end);
+    let version = known.map_or(state.meta.version_forgotten, |record| record.version).max(floor) + 1;
     let kept = u64::from(state.config().versions_max);
     let oldest = known.map_or(version, |record| record.version_min);
-    let version_min = oldest.max((version + 1).saturating_sub(kept));
+    // The versions from before a restore stay until enough new ones exist.
+    let is_short = floor > 0 && version - floor < kept;
+    let version_min = if is_short { oldest } else { oldest.max((version + 1).saturating_sub(kept)) };
     let old = known.and_then(|record| record.value.clone());
     KeyChange { key: key.clone(), old, value: None, version, version_min, expires_at: None, origin }
 }

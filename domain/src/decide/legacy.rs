@@ -4,16 +4,20 @@
 use alloc::{format, vec, vec::Vec};
 
 use crate::{
-    Conclusion, DueReason, Event, Failure, ForEachProgress, Json, Rejection, Rules, Run, RunId, Schedule,
-    ScheduleEvent, Skip, State, Step, StepDef, StepKind, StepOutcome, StepStatus, Text, Timestamp,
+    Conclusion, DueReason, Event, Failure, FailureReport, ForEachProgress, Json, Limited, NoVerdict,
+    Rejection, RuleChange, Rules, Run, RunId, Schedule, ScheduleEvent, Signal, Skip, State, Step, StepDef,
+    StepIx, StepKind, StepOutcome, StepStatus, TASK_PARKED, Task, Text, Timestamp, Unfit, WORKSPACE_LOST,
+    Wait,
     decide::{
+        Decided,
         begin::StepContext,
         child::OUTPUT_BYTES_MAX,
-        handler,
+        handler, mailbox,
         needs::{Needs, was_false},
         run, schedule,
         step::{self, RUN_FAILED},
     },
+    model::job::MERGE_ACTIONS,
 };
 
 /// Version 0 checks only the direct dependencies of a step.
@@ -162,4 +166,65 @@ pub(super) fn replace_members(state: &State, limit: u32, members: &[&Run], calle
         .take(surplus)
         .flat_map(|member| run::cancel(state, member.id, &reason).unwrap_or_default())
         .collect()
+}
+
+/// The worker's disk was full during the attempt.
+const DISK_FULL: &str = "DISK_FULL";
+
+/// The cause that workers of release 0.3.0 and older report as an error code. They mark the first two codes as permanent,
+/// and these apply only to a task that has asked a question or has a workspace.
+pub(super) fn no_verdict(state: &State, task: &Task, report: &FailureReport) -> Option<NoVerdict> {
+    Some(match &*report.failure.code {
+        TASK_PARKED => NoVerdict::Wait(Wait::Answer),
+        WORKSPACE_LOST => NoVerdict::Unfit(Unfit::FolderLost),
+        _ if !report.is_retryable && state.has(RuleChange::NoVerdictIsTyped) => return None,
+        DISK_FULL => NoVerdict::Unfit(Unfit::Halfway),
+        "WORKER_UNFIT" => NoVerdict::Unfit(Unfit::BeforeStart),
+        "MODEL_BUSY" => NoVerdict::Wait(Wait::Time),
+        "MERGE_REFUSED" if report.retry_after.is_some() && MERGE_ACTIONS.contains(&&*task.action) => {
+            NoVerdict::Wait(Wait::Wake)
+        }
+        _ => return None,
+    })
+}
+
+/// Before version 7, the codes in the history say how often a task has met a full disk.
+pub(super) fn full_disks(state: &State, task: &Task, latest: &Failure) -> Option<u32> {
+    let failures = task.history.iter().filter_map(|attempt| attempt.failure.as_ref()).chain([latest]);
+    let count = failures.map(|failure| u32::from(&*failure.code == DISK_FULL)).sum();
+    (!state.has(RuleChange::NoVerdictIsTyped)).then_some(count)
+}
+
+/// Before version 7, a task does not store why it pauses.
+pub(crate) fn is_paused_merge(task: &Task) -> bool {
+    MERGE_ACTIONS.contains(&&*task.action)
+        && task.history.last().is_none_or(|attempt| attempt.ended_at < task.queued_at)
+}
+
+pub(super) fn receive_signal(state: &State, run: &Run, signal: Signal) -> Decided {
+    let is_awaited = || state.rules() >= Rules::V1 && awaiting(state, run, &signal.name).is_some();
+    if run.signals.len() >= mailbox::WAITING_MAX as usize && !is_awaited() {
+        return Err(Rejection::LimitExceeded { what: Limited::Signals, limit: mailbox::WAITING_MAX });
+    }
+    Ok(vec![mailbox::received(run.id, signal)])
+}
+
+/// Before version 7, each waiting step takes its signal at once, even if it loses a join.
+pub(super) fn deliver_signal(state: &State, id: RunId) -> Vec<Event> {
+    let mut owner = state.runs.get(&id);
+    while let Some(run) = owner {
+        let found =
+            run.signals.iter().find_map(|(name, data)| Some((name, data, awaiting(state, run, name)?)));
+        if let Some((name, data, (waits, step))) = found {
+            let taken = Event::SignalTaken { run: run.id, name: name.clone() };
+            return [vec![taken], step::complete(state, waits, step, data.clone())].concat();
+        }
+        let parent = run.parent.as_ref().filter(|_| run.block > 0);
+        owner = parent.and_then(|parent| state.runs.get(&parent.run));
+    }
+    Vec::new()
+}
+
+fn awaiting<'a>(state: &'a State, run: &'a Run, name: &Text) -> Option<(&'a Run, StepIx)> {
+    mailbox::first_waiting(state, run, name, &|_| true)
 }

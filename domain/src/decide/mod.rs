@@ -1,6 +1,7 @@
 //! Turns a command into events, or rejects it. The code in this folder only reads the state. The `evolve`
 //! module then applies the events.
 
+pub(crate) mod absence;
 pub mod access;
 pub mod approval;
 pub mod artifact;
@@ -33,15 +34,18 @@ pub mod legacy;
 mod lineage;
 mod log_bundle;
 pub(crate) mod lost_work;
+pub(crate) mod mailbox;
 pub mod manual;
 mod masks;
 pub mod message;
 pub mod needs;
+mod no_verdict;
 pub mod partial;
 mod question;
 pub mod queue;
 mod repository;
 mod reservation;
+mod rivals;
 pub mod run;
 pub mod schedule;
 pub mod scheduling;
@@ -67,7 +71,7 @@ use crate::{
         request::{DeleteEnded, Expect},
     },
     event::Event,
-    model::key::KeyWrite,
+    model::{attempt::FailureReport, key::KeyWrite},
     react::FollowUp,
     state::{State, indexes::Due},
 };
@@ -103,15 +107,23 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         Command::FollowEvents { upto, skipped } => following::follow(state, *upto, skipped),
         Command::CreateTasks { tasks } => task::create(state, tasks),
         Command::CancelTask { task, reason } => task::cancel(state, *task, reason),
-        Command::CompleteTask { task, token, output } => task::complete(state, *task, *token, output),
-        Command::FailTask { task, token, failure, retryable, retry_after } => {
-            let (retryable, retry_after) = (*retryable, *retry_after);
-            task::fail(state, *task, *token, &task::Failed { failure, retryable, retry_after, output: None })
+        Command::EndAttempt(end) => task::end_attempt(state, end),
+        Command::CompleteTask { task, token, output } => {
+            Ok(task::complete(state, task::current(state, *task, *token)?, output))
         }
-        Command::FailTaskWithOutput { task, token, failure, retryable, retry_after, output } => {
-            let (retryable, retry_after, output) = (*retryable, *retry_after, Some(output));
-            task::fail(state, *task, *token, &task::Failed { failure, retryable, retry_after, output })
+        Command::FailTask { task, token, failure, retryable, retry_after }
+        | Command::FailTaskWithOutput { task, token, failure, retryable, retry_after, .. } => {
+            let output = if let Command::FailTaskWithOutput { output, .. } = command {
+                Some(output.clone())
+            } else {
+                None
+            };
+            let (failure, is_retryable, retry_after) = (failure.clone(), *retryable, *retry_after);
+            let report = FailureReport { failure, is_retryable, retry_after, output, no_verdict: None };
+            Ok(task::fail(state, task::current(state, *task, *token)?, report))
         }
+        Command::ReleaseRun { run } => absence::release(state, *run),
+        Command::OpenSession(open) => component::open_session(state, open),
         Command::RegisterComponent(info) => component::register(state, info),
         Command::ConnectComponent { component, session, node, held } => {
             component::connect(state, component, *session, *node, held)
@@ -143,7 +155,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
             vars::set_by_caller(state, *run, vars, Some(readers))
         }
         Command::CompleteTaskWithVars { task, token, output, vars } => {
-            vars::complete_task(state, *task, *token, output, vars)
+            Ok(vars::complete_task(state, task::current(state, *task, *token)?, output, vars))
         }
         Command::AdvanceTime => Ok(Vec::new()),
         Command::SetState { key, value, expect } => {
@@ -217,9 +229,13 @@ pub(crate) fn follow(state: &State, follow_up: &FollowUp) -> Vec<Event> {
         FollowUp::PauseChildren(run, pause) => child::pause_all(state, *run, *pause),
         FollowUp::PauseRepeat(run) => lost_work::pause(state, *run),
         FollowUp::NextHandler(run) => handler::next(state, *run),
-        FollowUp::DeliverSignals(run) => signal::deliver(state, *run),
+        FollowUp::DeliverSignals(run) => legacy::deliver_signal(state, *run),
+        FollowUp::PassSignal { from, successor, signal } => mailbox::arrive(state, *from, successor, signal),
         FollowUp::AfterTask { task, completed } => task::after(state, *task, *completed),
-        FollowUp::LoseAttempts { component, held } => task::lose(state, component, held),
+        FollowUp::LoseAttempts { component, held, cause } => {
+            absence::lose_all(state, component, held, *cause)
+        }
+        FollowUp::KeepAttempts { component, held } => absence::after_connect(state, component, held),
         FollowUp::TrimDead => [dead::trim(state), message::trim(state)].concat(),
         FollowUp::ReturnMessages(component) => message::return_messages(state, component),
         FollowUp::ReportRun(run, failure) => health::run_failed(*run, failure),

@@ -3,8 +3,8 @@
 use alloc::{boxed::Box, vec, vec::Vec};
 
 use crate::{
-    AskQuestion, Event, Failure, Limited, OpenQuestion, QuestionChange, QuestionStatus, Questions, Rejection,
-    Run, RunId, State, StepIx, TASK_PARKED, Task,
+    AskQuestion, Event, Limited, OpenQuestion, QuestionChange, QuestionStatus, Questions, Rejection, Run,
+    RunId, State, StepIx, Task,
     decide::{Decided, budget, run::live, signal::Verdict},
 };
 
@@ -79,9 +79,9 @@ pub(super) fn expire(state: &State, run: &Run, place: StepIx) -> Vec<Event> {
     late.map(|(number, _)| QuestionChange::Expired { number }.of(run.id, place)).collect()
 }
 
-/// Parks the task if its worker's report asks for that. Otherwise, the report is an ordinary failure.
-pub(super) fn park(state: &State, task: &Task, report: &Failure) -> Option<Event> {
-    let (run, place) = task.id.step().filter(|_| &*report.code == TASK_PARKED && !task.is_stopping())?;
+/// Returns `None` unless the task has asked since it last parked.
+pub(super) fn park(state: &State, task: &Task) -> Option<Event> {
+    let (run, place) = task.id.step().filter(|_| !task.is_stopping())?;
     let questions = state.runs.get(&run)?.steps[usize::from(place)].questions.as_ref()?;
     questions.may_park.then(|| QuestionChange::Parked.of(run, place))
 }

@@ -3,11 +3,12 @@
 use alloc::{boxed::Box, string::ToString, vec, vec::Vec};
 
 use crate::{
+    Signal,
     command::{
         rejection::{Limited, Rejection, RequestedTransition},
         request::CreateRun,
     },
-    decide::{Decided, groups, handler, task, workflow},
+    decide::{Decided, groups, handler, mailbox, task, workflow},
     event::Event,
     model::{
         definition::Definition,
@@ -26,6 +27,15 @@ pub(super) fn create(state: &State, create: &CreateRun) -> Decided {
     }
     if state.runs.contains(&create.id) {
         return Err(Rejection::RunExists { run: create.id });
+    }
+    let signal = create.signal.as_deref().map(|(name, data)| Signal::new(name.clone(), data.clone(), true));
+    if let Some(signal) = &signal {
+        if create.origin.is_guest() {
+            return Err(Rejection::Invalid("an untrusted commit cannot signal the run of a key".to_string()));
+        }
+        if let Some(holder) = live_duplicate(state, create) {
+            return mailbox::receive(state, live(state, holder)?, signal.clone());
+        }
     }
     let limit = state.config().runs_live_max;
     if state.runs.len() >= limit as usize {
@@ -52,12 +62,13 @@ pub(super) fn create(state: &State, create: &CreateRun) -> Decided {
         check_rules(state, body)?;
         events.push(Event::DefinitionAdded(body.clone()));
     }
-    created.body = None;
+    (created.body, created.signal) = (None, None);
     created.dedupe.take_if(|_| create.origin.is_guest());
     if create.earlier.is_none() {
         state.drop_claimed_users(&mut created.labels);
     }
     events.push(Event::RunCreated(created));
+    events.extend(signal.map(|signal| mailbox::received(create.id, signal)));
     events.extend(cancels);
     events.extend(holds);
     Ok(events)

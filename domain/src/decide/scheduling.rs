@@ -91,6 +91,7 @@ pub(super) fn due(state: &State, row: &Text) -> Vec<Event> {
         | SchedulerRow::Rotation(..)
         | SchedulerRow::LastTurns(..)
         | SchedulerRow::ReservedToken(_)
+        | SchedulerRow::VersionGaps(_)
         | SchedulerRow::Newest(_) => {
             unreachable!("this kind of row has no deadline")
         }

@@ -1,14 +1,12 @@
 //! Decisions about external input for waiting steps: signals, approvals and replies.
 
-use alloc::{vec, vec::Vec};
+use alloc::vec;
 
 use crate::{
-    command::{
-        access::AccessRejection,
-        rejection::{Limited, Rejection},
-    },
+    Signal,
+    command::{access::AccessRejection, rejection::Rejection},
     decide::{
-        Decided, partial,
+        Decided, legacy, mailbox, partial,
         run::live,
         step::{self, steps_of},
     },
@@ -17,53 +15,19 @@ use crate::{
         approval::ShownDecision,
         definition::StepKind,
         ids::{Json, RunId, StepIx, Text},
-        run::{Failure, Run},
+        run::Failure,
         step::{Step, StepOutcome, StepStatus, Work},
     },
-    rules::Rules,
+    rules::RuleChange,
     state::State,
 };
 
-/// The maximum number of unconsumed signals that one run buffers.
-const SIGNALS_MAX: usize = 100;
-
 pub(super) fn signal(state: &State, id: RunId, name: &Text, data: &Json) -> Decided {
-    let run = live(state, id)?;
-    let is_awaited = || state.rules() >= Rules::V1 && awaiting(state, run, name).is_some();
-    if run.signals.len() >= SIGNALS_MAX && !is_awaited() {
-        let limit = u32::try_from(SIGNALS_MAX).expect("a small number");
-        return Err(Rejection::LimitExceeded { what: Limited::Signals, limit });
+    let (run, signal) = (live(state, id)?, Signal::new(name.clone(), data.clone(), false));
+    match state.has(RuleChange::SignalsAreKept) {
+        true => mailbox::receive(state, run, signal),
+        false => legacy::receive_signal(state, run, signal),
     }
-    Ok(vec![Event::RunSignalled { run: id, name: name.clone(), data: data.clone() }])
-}
-
-/// Delivers the oldest buffered signal that a step is waiting for. A signal sent to a run also reaches the
-/// steps in the run's `foreach` items and handlers.
-pub(super) fn deliver(state: &State, id: RunId) -> Vec<Event> {
-    let mut owner = state.runs.get(&id);
-    while let Some(run) = owner {
-        let found =
-            run.signals.iter().find_map(|(name, data)| Some((name, data, awaiting(state, run, name)?)));
-        if let Some((name, data, (waits, step))) = found {
-            let taken = Event::SignalTaken { run: run.id, name: name.clone() };
-            return [vec![taken], step::complete(state, waits, step, data.clone())].concat();
-        }
-        let parent = run.parent.as_ref().filter(|_| run.block > 0);
-        owner = parent.and_then(|parent| state.runs.get(&parent.run));
-    }
-    Vec::new()
-}
-
-fn awaiting<'a>(state: &'a State, run: &'a Run, name: &Text) -> Option<(&'a Run, StepIx)> {
-    let awaits = |step: &Step| {
-        step.status == StepStatus::Waiting
-            && matches!(step.work.as_deref(), Some(Work::Signal(wanted)) if wanted == name)
-    };
-    let own = (0..).zip(&run.steps).find(|(_, step)| awaits(step)).map(|(place, _)| (run, place));
-    own.or_else(|| {
-        let children = state.indexes.children(&run.id).filter_map(|child| state.runs.get(&child));
-        children.filter(|child| child.block > 0).find_map(|child| awaiting(state, child, name))
-    })
 }
 
 /// A person's decision on an approval.

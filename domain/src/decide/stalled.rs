@@ -91,7 +91,7 @@ fn is_stalled(state: &State, run: &Run, is_waiting: fn(&State, &Task) -> bool) -
 /// A task that only waits for the busy workers of its action does not count. More runs would lengthen its queue.
 fn cannot_start(state: &State, task: &Task) -> bool {
     if task.status != TaskStatus::Queued {
-        return task.status == TaskStatus::Retrying || task.is_parked();
+        return task.status == TaskStatus::Retrying || task.is_parked() || task.absence.is_some();
     }
     let (workers, action) = (&state.indexes.workers, &task.action);
     if task.rate_limits().iter().any(|limit| state.indexes.scheduler.lanes.is_reached(limit)) {

@@ -1,6 +1,6 @@
 //! Decisions about tasks and their attempts: create, complete, fail, lose, retry, time out, cancel.
 
-use alloc::{boxed::Box, format, vec, vec::Vec};
+use alloc::{borrow::Cow, boxed::Box, format, vec, vec::Vec};
 use core::time::Duration;
 
 use crate::{
@@ -8,18 +8,17 @@ use crate::{
         rejection::{Limited, Rejection},
         request::{Dependency, NewTask},
     },
-    decide::{Decided, health, job, scheduling, step, workspace},
+    decide::{Decided, absence, health, job, legacy, no_verdict, scheduling, step, vars, workspace},
     event::Event,
     model::{
+        attempt::{AttemptEnd, AttemptResult, FailureReport, Interruption, NoVerdict, Unfit},
         cache::CacheEvent,
         child::mix,
-        component::HeldAttempt,
         definition::Retry,
         ids::{ComponentId, Json, TaskId, Text, Timestamp, Token},
         run::Failure,
         step::{StepCache, StepOutcome},
         task::{Overdue, Task, TaskStatus},
-        workspace::WORKSPACE_LOST,
     },
     rules::Rules,
     state::State,
@@ -137,7 +136,7 @@ pub(super) fn cancel(state: &State, id: TaskId, reason: &Text) -> Decided {
 /// Cancels a task, or asks its running attempt to stop.
 pub(super) fn wind_down(state: &State, id: TaskId, reason: &Text) -> Vec<Event> {
     let Some(task) = state.tasks.get(&id) else { return Vec::new() };
-    if task.assignment.is_none() {
+    if task.assignment.is_none() || task.absence.as_ref().is_some_and(|absence| !absence.is_exclusive) {
         return vec![ended(id, StepOutcome::Cancelled(reason.clone()))];
     }
     if task.cancel.is_some() {
@@ -153,16 +152,21 @@ fn grace_end(state: &State, task: &Task) -> Timestamp {
 }
 
 fn full_grace_end(state: &State, task: &Task) -> Timestamp {
+    state.meta.now + stop_grace(state, task)
+}
+
+/// How long an attempt may take to stop and to report.
+pub(super) fn stop_grace(state: &State, task: &Task) -> Duration {
     let of_step = task.id.step().and_then(|(run, place)| {
         step::steps_of(state, state.runs.get(&run)?)[usize::from(place)].options.cancel_grace
     });
-    state.meta.now + of_step.unwrap_or_default() + state.config().cancel_grace
+    of_step.unwrap_or_default() + state.config().cancel_grace
 }
 
 /// Starts the grace of the stopping steps on a component again. Without a leader, their worker could not report,
 /// and may not even have received the request.
 pub(super) fn renew_grace(state: &State, component: &ComponentId) -> Vec<Event> {
-    let attempts = state.indexes.running_on(component).into_iter().filter_map(|id| state.tasks.get(&id));
+    let attempts = state.attempts_on(component).filter(|task| task.is_at_work());
     let mut events = Vec::new();
     for task in attempts.filter(|task| task.id.step().is_some() && task.is_stopping()) {
         let deadline = full_grace_end(state, task);
@@ -181,24 +185,42 @@ pub(super) fn renew_grace(state: &State, component: &ComponentId) -> Vec<Event> 
     events
 }
 
-fn current(state: &State, id: TaskId, token: Token) -> Result<&Task, Rejection> {
+pub(super) fn current(state: &State, id: TaskId, token: Token) -> Result<&Task, Rejection> {
     let task = state.tasks.get(&id).filter(|task| task.is_current(token));
     task.ok_or(Rejection::StaleAttempt { task: id, token })
 }
 
-pub(super) fn complete(state: &State, id: TaskId, token: Token, output: &Json) -> Decided {
-    let task = current(state, id, token)?;
+pub(super) fn end_attempt(state: &State, end: &AttemptEnd) -> Decided {
+    let mut task = Cow::Borrowed(current(state, end.task, end.token)?);
+    let is_past = task.assignment.as_ref().is_some_and(|own| own.deadline <= state.meta.now);
+    match (end.was_in_time, &end.result) {
+        (Some(true), _) if task.overdue.is_some() => task.to_mut().overdue = None,
+        (Some(false), AttemptResult::Completed { .. }) if is_past && !task.is_stopping() => {
+            let overdue = Overdue { failure: took_too_long(&task), deadline: state.meta.now };
+            task.to_mut().overdue = Some(Box::new(overdue));
+        }
+        _ => {}
+    }
+    Ok(match &end.result {
+        AttemptResult::Completed { output, vars } if vars.is_empty() => complete(state, &task, output),
+        AttemptResult::Completed { output, vars } => vars::complete_task(state, &task, output, vars),
+        AttemptResult::Failed(report) => fail(state, &task, report.clone()),
+    })
+}
+
+pub(super) fn complete(state: &State, task: &Task, output: &Json) -> Vec<Event> {
+    let id = task.id;
     if let Some(overdue) = &task.overdue {
-        return Ok(with_output(state, id, Some(output), timed_out(state, task, &overdue.failure)));
+        return with_output(state, id, Some(output), timed_out(state, task, &overdue.failure));
     }
     if let Some(repeated) = job::repeated(state, task, Ok(output)) {
-        return Ok(repeated);
+        return repeated;
     }
     // Accept a step's result even after a cancellation. The finished work may need to be undone, and
     // compensations are executed only for completed steps.
     let counts = id.step().is_some() && state.rules() >= Rules::V1;
     let cancel = task.cancel.as_ref().filter(|_| !counts);
-    Ok(match (cancel, id.step().and_then(|(run, step)| Some((state.runs.get(&run)?, step)))) {
+    match (cancel, id.step().and_then(|(run, step)| Some((state.runs.get(&run)?, step)))) {
         (None, Some((run, step))) => {
             let mut events: Vec<Event> = health::recovered(task).into_iter().collect();
             events.extend(step::complete(state, run, step, output.clone()));
@@ -217,47 +239,34 @@ pub(super) fn complete(state: &State, id: TaskId, token: Token, output: &Json) -
             health::recovered(task).into_iter().chain([done]).collect()
         }
         (Some(cancel), _) => vec![ended(id, StepOutcome::Cancelled(cancel.reason.clone()))],
-    })
+    }
 }
 
-/// A worker's report of a failed attempt.
-pub(super) struct Failed<'a> {
-    pub(super) failure: &'a Failure,
-    pub(super) retryable: bool,
-    pub(super) retry_after: Option<Duration>,
-    /// The output of the failed attempt.
-    pub(super) output: Option<&'a Json>,
-}
-
-pub(super) fn fail(state: &State, id: TaskId, token: Token, failed: &Failed<'_>) -> Decided {
-    let task = current(state, id, token)?;
-    if let Some(excused) = job::excuse(state, task, failed.failure) {
-        return Ok(excused);
+pub(super) fn fail(state: &State, task: &Task, mut report: FailureReport) -> Vec<Event> {
+    report.no_verdict = report.no_verdict.or_else(|| legacy::no_verdict(state, task, &report));
+    if let Some(events) = no_verdict::reported(state, task, &report) {
+        return events;
     }
-    if let Some(parked) = super::question::park(state, task, failed.failure) {
-        return Ok(with_output(state, id, failed.output, vec![parked]));
-    }
-    if let Some(paused) = job::await_model(state, task, failed) {
-        return Ok(with_output(state, id, failed.output, paused));
-    }
-    // The output is not kept. It would deny the merge of a later attempt that is lost.
-    if let Some(paused) = job::await_merge(state, task, failed) {
-        return Ok(vec![paused]);
-    }
-    let is_loss = task.workspace().is_some() && &*failed.failure.code == WORKSPACE_LOST;
-    let retries = failed.retryable && !is_loss && may_retry(state, task, &failed.failure.code);
-    let pause = failed.retry_after.unwrap_or_else(|| pause(task));
+    let is_loss =
+        task.workspace().is_some() && report.no_verdict == Some(NoVerdict::Unfit(Unfit::FolderLost));
+    let retries = report.is_retryable && !is_loss && may_retry(state, task, &report.failure.code);
+    let pause = report.retry_after.unwrap_or_else(|| pause(task));
     let mut events = Vec::from_iter(workspace::lose(state, task).filter(|_| is_loss));
     events.extend(match task.overdue.as_ref().filter(|_| !is_loss) {
         Some(overdue) => timed_out(state, task, &overdue.failure),
-        None => attempt_failed(state, task, failed.failure, retries.then_some(pause)),
+        None => attempt_failed(state, task, &report.failure, retries.then_some(pause)),
     });
-    Ok(with_output(state, id, failed.output, events))
+    with_output(state, task.id, report.output.as_ref(), events)
 }
 
 /// Adds the output of an unsuccessful attempt to the events of its end. The output of an attempt that is
 /// retried is kept too, because the step may be cancelled before another attempt reports one.
-fn with_output(state: &State, id: TaskId, output: Option<&Json>, mut events: Vec<Event>) -> Vec<Event> {
+pub(super) fn with_output(
+    state: &State,
+    id: TaskId,
+    output: Option<&Json>,
+    mut events: Vec<Event>,
+) -> Vec<Event> {
     let end = events.iter().position(|event| matches!(event, Event::StepEnded { .. }));
     let end = end.or((state.rules() >= Rules::V5).then_some(events.len()));
     if let (Some(end), Some(output), Some((run, step))) = (end, output, id.step())
@@ -284,8 +293,8 @@ fn may_retry(state: &State, task: &Task, code: &str) -> bool {
 
 /// Records a failed attempt. `pause` is the delay before the next attempt. If it is `None`, the task ends.
 fn attempt_failed(state: &State, task: &Task, failure: &Failure, pause: Option<Duration>) -> Vec<Event> {
-    if let Some(cancel) = &task.cancel {
-        return vec![ended(task.id, StepOutcome::Cancelled(cancel.reason.clone()))];
+    if let Some(cancelled) = cancelled(task) {
+        return cancelled;
     }
     let token = task.assignment.as_ref().map(|assignment| assignment.token).unwrap_or_default();
     let retry_at = pause.map(|pause| state.meta.now + pause);
@@ -299,6 +308,11 @@ fn attempt_failed(state: &State, task: &Task, failure: &Failure, pause: Option<D
         _ => StepOutcome::Failed(failure.clone()),
     };
     [vec![attempt], gave_up(state, task, outcome)].concat()
+}
+
+/// Ends a task whose attempt was asked to stop by a cancellation.
+pub(super) fn cancelled(task: &Task) -> Option<Vec<Event>> {
+    Some(vec![ended(task.id, StepOutcome::Cancelled(task.cancel.as_ref()?.reason.clone()))])
 }
 
 /// Ends a task that failed permanently and was not cancelled. A standalone task goes to the dead-letter list.
@@ -335,12 +349,12 @@ fn time_out(state: &State, task: &Task, failure: Failure) -> Vec<Event> {
 }
 
 /// Ends an attempt with one of the [`TIMEOUT_CODES`].
-fn timed_out(state: &State, task: &Task, failure: &Failure) -> Vec<Event> {
+pub(super) fn timed_out(state: &State, task: &Task, failure: &Failure) -> Vec<Event> {
     let is_out_of_time =
         task.overdue.is_some() && task.total_deadline().is_some_and(|at| at <= state.meta.now);
     match &*failure.code {
         code if code == TOTAL_TIMEOUT || is_out_of_time => attempt_failed(state, task, failure, None),
-        DRAIN_TIMEOUT => job::attempt_lost(state, task, failure),
+        DRAIN_TIMEOUT => no_verdict::broken_off(state, task, failure, Interruption::WorkerLeft),
         code => job::repeated(state, task, Err(failure)).unwrap_or_else(|| {
             attempt_failed(state, task, failure, may_retry(state, task, code).then(|| pause(task)))
         }),
@@ -356,29 +370,18 @@ pub(super) fn record_loss(state: &State, task: &Task, why: &Failure, pause: Opti
     events
 }
 
-/// Marks the attempts of a component as lost, except for the attempts in `held`.
-pub(super) fn lose(state: &State, component: &ComponentId, held: &[HeldAttempt]) -> Vec<Event> {
-    let attempts = state.indexes.running_on(component).into_iter().filter_map(|id| state.tasks.get(&id));
-    let lost =
-        attempts.filter(|task| !held.iter().any(|kept| kept.task == task.id && task.is_current(kept.token)));
-    let gone = Failure::new("COMPONENT_LOST", "the component that ran it went away");
-    let end = |task: &Task| match &task.overdue {
-        Some(overdue) => timed_out(state, task, &overdue.failure),
-        None => job::attempt_lost(state, task, &gone),
-    };
-    lost.flat_map(end).collect()
-}
-
 /// Ends the attempts of a component whose drain deadline has expired.
 pub(super) fn drain_timed_out(state: &State, component: &ComponentId) -> Vec<Event> {
     let late = Failure::new(DRAIN_TIMEOUT, "the component was drained and its time was up");
-    let attempts = state.indexes.running_on(component).into_iter().filter_map(|id| state.tasks.get(&id));
-    attempts.flat_map(|task| time_out(state, task, late.clone())).collect()
+    state.attempts_on(component).flat_map(|task| time_out(state, task, late.clone())).collect()
 }
 
 /// Handles an expired deadline of a task.
 pub(super) fn due(state: &State, id: TaskId) -> Vec<Event> {
     let task = state.tasks.get(&id).expect("a task in the index is live");
+    if let Some(events) = absence::due(state, task) {
+        return events;
+    }
     if let Some(overdue) = &task.overdue {
         return timed_out(state, task, &overdue.failure);
     }
@@ -396,15 +399,16 @@ pub(super) fn due(state: &State, id: TaskId) -> Vec<Event> {
             Some(cancel) if cancel.deadline <= state.meta.now => {
                 vec![ended(id, StepOutcome::Cancelled(cancel.reason.clone()))]
             }
-            Some(_) | None => {
-                let message = format!("the attempt took longer than {} ms", task.timeout.as_millis());
-                time_out(state, task, Failure::new(TASK_TIMEOUT, message))
-            }
+            Some(_) | None => time_out(state, task, took_too_long(task)),
         },
         TaskStatus::Completed | TaskStatus::Failed | TaskStatus::Cancelled | TaskStatus::TimedOut => {
             unreachable!("a {} task has no deadline", task.status.name())
         }
     }
+}
+
+fn took_too_long(task: &Task) -> Failure {
+    Failure::new(TASK_TIMEOUT, format!("the attempt took longer than {} ms", task.timeout.as_millis()))
 }
 
 /// Ends a task whose total timeout has expired, regardless of its status.

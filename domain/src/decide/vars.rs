@@ -3,11 +3,12 @@
 use alloc::{collections::BTreeMap, format, vec, vec::Vec};
 
 use crate::{
+    Event, FailureReport, Task,
     command::rejection::Rejection,
     decide::{Decided, approval, run::live, step, task},
     model::{
         control::FlowEvent,
-        ids::{Json, RunId, StepIx, TaskId, Text, Token},
+        ids::{Json, RunId, StepIx, Text},
         run::Failure,
     },
     state::State,
@@ -52,27 +53,20 @@ fn set(state: &State, id: RunId, vars: &[(Text, Json)]) -> Decided {
 }
 
 /// Sets the variables and completes the task. Invalid variables fail the task, and none of them is set.
-pub(super) fn complete_task(
-    state: &State,
-    id: TaskId,
-    token: Token,
-    output: &Json,
-    vars: &[(Text, Json)],
-) -> Decided {
-    let completed = task::complete(state, id, token, output)?;
-    if state.tasks.get(&id).is_some_and(|task| task.overdue.is_some() || task.repeated_step().is_some()) {
-        return Ok(completed); // the attempt has failed, or its step has set the variables before
+pub(super) fn complete_task(state: &State, task: &Task, output: &Json, vars: &[(Text, Json)]) -> Vec<Event> {
+    let (id, completed) = (task.id, task::complete(state, task, output));
+    if task.overdue.is_some() || task.repeated_step().is_some() {
+        return completed; // the attempt has failed, or its step has set the variables before
     }
     if id.step().is_some_and(|(run, step)| super::masks::keep(state, run, step, output).is_err()) {
-        return Ok(completed); // the step has failed, and the variables may hold a value that is not hidden
+        return completed; // the step has failed, and the variables may hold a value that is not hidden
     }
     let no_run = || Err(Rejection::Invalid("only the steps of a run can set variables".into()));
     match id.step().map_or_else(no_run, |(run, _)| set(state, run, vars)) {
-        Ok(set) => Ok([set, completed].concat()),
+        Ok(set) => [set, completed].concat(),
         Err(rejection) => {
-            let failure = &Failure::new("INVALID_OUTPUT", format!("{rejection}"));
-            let failed = task::Failed { failure, retryable: false, retry_after: None, output: Some(output) };
-            task::fail(state, id, token, &failed)
+            let report = FailureReport::permanent(Failure::new("INVALID_OUTPUT", format!("{rejection}")));
+            task::fail(state, task, FailureReport { output: Some(output.clone()), ..report })
         }
     }
 }

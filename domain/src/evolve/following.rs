@@ -31,28 +31,33 @@ fn release(state: &mut State, create: &CreateRun) {
     let Some(run) = state.runs.get(&create.id).filter(|run| may_repeat_steps(state, run)) else { return };
     let (owner, prefix) = path_of(state, run);
     let Some(inbox) = &owner.inbox else { return };
-    let is_reused = |&(place, index): &(StepIx, u32)| {
-        // A continued block has no items. It gives its events back when its child run is created.
-        let mut kept = run.kept.iter().filter(|kept| kept.step == place).map(|kept| &kept.items);
-        run.steps.get(usize::from(place)).is_some_and(|step| step.status.is_terminal())
-            || kept.any(|items| items.is_empty() || items.binary_search_by_key(&index, |item| item.0).is_ok())
-    };
     let mut taken = inbox.taken.clone();
-    taken.retain(|(_, path)| path.strip_prefix(&prefix[..]).and_then(<[_]>::first).is_none_or(is_reused));
+    let is_kept = |step| !is_repeated(run, &step);
+    taken.retain(|(_, path)| {
+        path.strip_prefix(&prefix[..]).and_then(<[_]>::first).is_none_or(|step| is_kept(*step))
+    });
     if taken.len() < inbox.taken.len() {
         let inbox = EventInbox { since: inbox.since, taken, releases: inbox.releases + 1 };
         state.change_run(owner.id, |run| run.inbox = Some(Box::new(inbox)));
     }
 }
 
-fn may_repeat_steps(state: &State, run: &Run) -> bool {
+/// Whether a new run executes a step, or one item of it, instead of reusing its result.
+pub(super) fn is_repeated(run: &Run, &(place, index): &(StepIx, u32)) -> bool {
+    // A continued block has no items. It gives its input back when its child run is created.
+    let mut kept = run.kept.iter().filter(|kept| kept.step == place).map(|kept| &kept.items);
+    !run.steps.get(usize::from(place)).is_some_and(|step| step.status.is_terminal())
+        && !kept.any(|items| items.is_empty() || items.binary_search_by_key(&index, |item| item.0).is_ok())
+}
+
+pub(super) fn may_repeat_steps(state: &State, run: &Run) -> bool {
     let Some((round, (parent, _))) = run.round().zip(run.block_step()) else { return run.block == 0 };
     let is_in_retry = || state.runs.get(&parent).is_some_and(|parent| parent.earlier.is_some());
     round.failures > 0 || (round.index == 0 && is_in_retry())
 }
 
 /// Returns the workflow's run, and the path from there to `run`.
-fn path_of<'s>(state: &'s State, mut run: &'s Run) -> (&'s Run, Vec<(StepIx, u32)>) {
+pub(crate) fn path_of<'s>(state: &'s State, mut run: &'s Run) -> (&'s Run, Vec<(StepIx, u32)>) {
     let mut path = Vec::new();
     while let Some(parent) = run.parent.as_ref().filter(|_| run.block != 0)
         && let Some(outer) = state.runs.get(&parent.run)

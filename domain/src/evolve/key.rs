@@ -1,8 +1,10 @@
 //! Applies events about state keys and snapshots, and saves the old records that snapshots still need.
 
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use crate::{
+    RuleChange, SchedulerRow, StateKey, Timestamp, VersionGap,
     model::{
         ids::Text,
         key::{KeyChange, KeyRecord, VersionRecord},
@@ -22,9 +24,7 @@ pub(super) fn changed(state: &mut State, change: &KeyChange) {
     let (rev, at) = (state.meta.rev, state.meta.now);
     let before = state.keys.share(key);
     let oldest = before.as_ref().map_or(*version_min, |record| record.version_min);
-    for dropped in oldest..*version_min {
-        state.versions.forget_archived((key.clone(), dropped));
-    }
+    forget_versions(state, key, oldest..*version_min);
     let kept = VersionRecord { version: *version, value: value.clone(), rev, at, origin: *origin };
     state.versions.insert_archived((key.clone(), *version), kept);
     let (key, value) = (key.clone(), value.clone());
@@ -46,13 +46,44 @@ pub(super) fn changed(state: &mut State, change: &KeyChange) {
     }
 }
 
+fn forget_versions(state: &mut State, key: &StateKey, range: Range<u64>) {
+    let (mut stored, mut first) = (Vec::new(), range.start);
+    for gap in state.version_gaps().iter().filter(|gap| range.contains(&gap.end)) {
+        stored.push(first..first + gap.versions_before_max);
+        first = gap.end + 1;
+    }
+    for version in stored.into_iter().flatten().chain(first..range.end) {
+        state.versions.forget_archived((key.clone(), version));
+    }
+}
+
+/// After a restore, versions and numbers of messages continue above the fencing token, which has just jumped. A client
+/// may still have a number of the lost cluster.
+pub(crate) fn skip_numbers(state: &mut State) {
+    if !state.has(RuleChange::RestoresSkipNumbers) {
+        return;
+    }
+    let (end, mut gaps) = (state.meta.token.0, state.version_gaps().to_vec());
+    let first = gaps.last().map_or(0, |gap| gap.end + 1);
+    let counts =
+        state.keys.iter().map(|(_, row)| (row.version + 1).saturating_sub(row.version_min.max(first)));
+    gaps.push(VersionGap { end, versions_before_max: counts.max().unwrap_or(0) });
+    super::scheduling::set_row(state, SchedulerRow::VersionGaps(gaps), true);
+    state.meta.messages_sent = state.meta.messages_sent.max(end);
+}
+
+/// Postpones the expiry of a value. The version stays, because the holder of a lock renews it by that version.
+pub(super) fn renew(state: &mut State, key: &StateKey, until: Timestamp) {
+    if let Some(before) = state.keys.share(key) {
+        put(state, Some(&before), KeyRecord { expires_at: Some(until), ..(*before).clone() });
+    }
+}
+
 /// Evicts the oldest deleted key and its versions, if there are too many deleted keys.
 fn forget_oldest(state: &mut State) {
     let oldest = state.indexes.key_to_evict(state.config().keys_deleted_max, state.meta.rev);
     let Some(record) = oldest.and_then(|key| state.keys.get(key)).cloned() else { return };
-    for version in record.version_min..=record.version {
-        state.versions.forget_archived((record.key.clone(), version));
-    }
+    forget_versions(state, &record.key, record.version_min..record.version + 1);
     state.meta.version_forgotten = state.meta.version_forgotten.max(record.version);
     state.indexes.remove_key(&record);
     state.keys.remove(&record.key);

@@ -6,6 +6,7 @@
 pub(crate) mod access;
 mod approval;
 mod artifact;
+mod attempt;
 mod budget;
 mod check;
 mod checkpoint;
@@ -15,15 +16,16 @@ mod debounce;
 mod delivery;
 mod environment;
 mod flow;
-mod following;
+pub(crate) mod following;
 mod groups;
 mod highlights;
 mod hold;
 mod idle;
 mod job;
-mod key;
+pub(crate) mod key;
 mod legacy;
 pub(crate) mod lost_work;
+mod mailbox;
 mod message;
 mod question;
 pub(crate) mod repository;
@@ -59,11 +61,13 @@ use crate::{
 #[expect(clippy::too_many_lines, reason = "a table: one entry for each event")]
 pub(crate) fn evolve(state: &mut State, event: &Event) {
     scheduling::before(state, event);
+    mailbox::before(state, event);
     match event {
         Event::DefinitionAdded(definition) => state.definitions.insert(definition.id, (**definition).clone()),
         Event::RunCreated(create) => {
             run::created(state, create);
             following::open_inbox(state, create);
+            mailbox::run_created(state, create);
         }
         Event::RunStarted { run } => {
             run::started(state, *run);
@@ -153,6 +157,10 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         }
         Event::MessageAwaited { run, step, request } => {
             state.set_work(*run, *step, Work::Message(request.clone()));
+        }
+        Event::Signal(event) => mailbox::changed(state, event),
+        Event::RunSignalled { run, name, data } if state.has(crate::RuleChange::SignalsAreKept) => {
+            mailbox::add(state, *run, crate::Signal::new(name.clone(), data.clone(), false));
         }
         Event::RunSignalled { run, name, data } => {
             state.change_run(*run, |run| run.signals.push((name.clone(), data.clone())));
@@ -249,6 +257,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         Event::Artifact(event) => artifact::changed(state, event),
         Event::Delivery(event) => delivery::changed(state, event),
         Event::Cache(event) => run::cache_changed(state, event),
+        Event::Attempt(event) => attempt::changed(state, event),
         Event::Budget(event) => budget::changed(state, event),
         Event::Schedule(ScheduleEvent::Set(spec)) => schedule::set(state, spec),
         Event::Schedule(ScheduleEvent::Deleted { schedule }) => state.drop_schedule(schedule),
@@ -279,7 +288,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
 }
 
 fn component_changed(state: &mut State, event: &Event) {
-    let now = state.meta.now;
+    let (now, names_processes) = (state.meta.now, state.has(crate::RuleChange::AbsentWorkersAreAwaited));
     match event {
         Event::ComponentRegistered(info) => {
             let known = state.components.get(&info.id);
@@ -301,19 +310,19 @@ fn component_changed(state: &mut State, event: &Event) {
                 ttl: info.ttl,
                 idle_since: known.map_or(Some(now), |known| known.idle_since),
                 rounds: known.map_or(0, |known| known.rounds),
+                process: known.and_then(|known| known.process.clone()),
+                last_session: known.and_then(|known| known.last_session),
             };
             state.put_component(component);
         }
         Event::ComponentConnected { component, session, held } => {
             state.change_component(component, |component| {
-                // If the same process reconnects, the component keeps draining. If a new process connects
-                // with this component id, the draining ends.
+                // A new process ends the draining. Newer rules record that as an event of its own.
                 let is_back = |before: &Session| before.id == session.id || !held.is_empty();
-                if !component.session.as_ref().is_some_and(is_back) {
-                    (component.draining, component.drain_until) = (false, None);
-                    component.has_drain_expired = false;
+                if !names_processes && !component.session.as_ref().is_some_and(is_back) {
+                    component.end_drain();
                 }
-                component.session = Some(session.clone());
+                (component.session, component.last_session) = (Some(session.clone()), None);
                 component.idle_since = None;
             })
         }
@@ -325,7 +334,9 @@ fn component_changed(state: &mut State, event: &Event) {
         }
         Event::ComponentDisconnected(component) => {
             state.change_component(component, |component| {
-                component.session = None;
+                let lost =
+                    component.session.take().filter(|last| names_processes && last.lost_until.is_some());
+                component.last_session = lost.map(|last| last.id);
                 component.idle_since = Some(now);
             });
         }

@@ -50,7 +50,7 @@ fn record(questions: &mut Questions, change: &QuestionChange) {
 }
 
 fn park(task: &mut Task, now: Timestamp) {
-    let left = task.assignment.take().map(|assignment| assignment.deadline.since(now));
+    let left = task.end_attempt().map(|assignment| assignment.deadline.since(now));
     task.time_left = task.time_left.or(left);
     task.status = TaskStatus::Blocked;
 }

@@ -22,6 +22,7 @@ use crate::{
 pub(super) fn before(state: &mut State, event: &Event) {
     if !state.workspaces.is_empty() {
         job::before(state, event);
+        super::attempt::date_back_absence_of_disk(state, event);
     }
     match event {
         Event::TaskAssigned { task, .. } => {
@@ -95,7 +96,7 @@ pub(super) fn after(state: &mut State, event: &Event) {
     }
     while let Some(disk) = state.indexes.scheduler.disks.unsettled.first().cloned() {
         let begins = !state.indexes.scheduler.disks.absences.contains_key(&disk);
-        let until = state.meta.now + state.config().disconnect_grace.saturating_mul(Workspace::GRACE_FACTOR);
+        let until = state.meta.now + Workspace::absence_max(state.config());
         set_row(state, SchedulerRow::Absence(disk, until), begins);
     }
 }

@@ -45,6 +45,8 @@ pub(super) fn assigned(
         task.status = TaskStatus::Running;
         // A parked task continues its attempt.
         task.attempts += u32::from(task.repeated_step().is_none() && task.time_left.take().is_none());
+        task.due_min = None;
+        task.interruptions.iter_mut().for_each(|all| all.latest = None);
         task.started_at = task.started_at.or(Some(now));
         task.assignment =
             Some(Assignment { component: component.clone(), token, assigned_at: now, deadline });
@@ -61,8 +63,10 @@ pub(super) fn attempt_failed(
     let now = state.meta.now;
     state.change_task(id, |task| {
         task.history = task.history_at(now, Some(failure.clone()), lost);
-        task.assignment = None;
-        task.overdue = None;
+        // A task that any worker could have taken has been waiting for one since its absence began.
+        let waited_since =
+            task.absence.as_ref().filter(|_| task.is_reassignable()).map(|absence| absence.since);
+        task.end_attempt();
         task.time_left = None;
         task.error = Some(failure.clone());
         if lost {
@@ -73,7 +77,7 @@ pub(super) fn attempt_failed(
         // After a lost attempt, the task keeps its position in the queue. After a failed attempt, the task
         // re-enters the queue when the retry delay ends.
         task.status = TaskStatus::Queued;
-        task.queued_at = now;
+        task.queued_at = waited_since.unwrap_or(now);
         if let Some(at) = retry_at.filter(|at| *at > now) {
             task.status = TaskStatus::Retrying;
             task.retry_at = Some(at);
@@ -90,7 +94,7 @@ pub(super) fn ended(state: &mut State, id: &TaskId, outcome: &StepOutcome) {
     let now = state.meta.now;
     state.end_task(id, |task| {
         task.history = task.history_at(now, outcome.of_attempt(), false);
-        task.assignment = None;
+        task.end_attempt();
         task.retry_at = None;
         task.cancel = None;
         task.ended_at = Some(now);

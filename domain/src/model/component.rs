@@ -98,6 +98,10 @@ pub struct Component {
     pub repository_limit: Option<Text>,
     /// An environment has named the worker's token, so the worker takes only deployments.
     pub is_reserved: bool,
+    /// The name that the process of the latest session gave itself. See [`OpenSession`](crate::OpenSession).
+    pub process: Option<Text>,
+    /// The latest session, if its grace has ended.
+    pub last_session: Option<SessionId>,
 }
 
 layout! {
@@ -107,6 +111,8 @@ layout! {
     4 since V6: has_drain_expired;
     5 since V6: repository_limit;
     6 since V6: is_reserved;
+    7 since V7: process;
+    8 since V7: last_session;
 }
 
 /// The facts about a task that the limits of workers apply to. See the fields of [`Task`].
@@ -115,6 +121,7 @@ pub struct TaskSource<'a> {
     pub workflow: Option<&'a WorkflowName>,
     pub share: Option<&'a Share>,
     pub is_reserved: bool,
+    pub is_suspect: bool,
 }
 
 impl Task {
@@ -123,6 +130,7 @@ impl Task {
             workflow: self.workflow.as_ref(),
             share: self.share.as_deref(),
             is_reserved: self.is_reserved,
+            is_suspect: self.is_suspect(),
         }
     }
 }
@@ -226,6 +234,14 @@ impl Component {
     /// Returns when the component will be removed if it stays without a session for its `ttl`.
     pub(crate) fn forgotten_at(&self) -> Option<Timestamp> {
         Some(self.idle_since? + self.ttl?)
+    }
+
+    pub fn latest_session(&self) -> Option<SessionId> {
+        self.session.as_ref().map(|session| session.id).or(self.last_session)
+    }
+
+    pub(crate) fn end_drain(&mut self) {
+        (self.draining, self.drain_until, self.has_drain_expired) = (false, None, false);
     }
 
     /// The session, unless its connection is lost.

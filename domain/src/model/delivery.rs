@@ -410,7 +410,7 @@ pub enum IntakeCommand {
     },
     /// Clears [`Intake::may_have_lost_runs`].
     EndStatusCheck,
-    /// Ends the pause of each of these tasks that [awaits its host](crate::Task::awaits_host).
+    /// Ends the pause of each of these tasks that [awaits a wake](crate::Task::awaits_wake).
     WakeMerges {
         tasks: Vec<crate::TaskId>,
     },

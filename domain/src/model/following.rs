@@ -44,7 +44,7 @@ pub struct EventInbox {
 
 /// Leads from a workflow's run to a step. Each part is a step with the index of its item or round. All
 /// attempts and retries of a step have the same path.
-type StepPath = Arc<[(StepIx, u32)]>;
+pub type StepPath = Arc<[(StepIx, u32)]>;
 
 impl EventInbox {
     /// The maximum number of events that one run takes.

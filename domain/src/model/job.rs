@@ -11,8 +11,8 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    BlockIx, CheckpointOwner, ComponentId, Json, RunId, StepIx, Task, TaskId, Text, Timestamp, Token,
-    WorkspaceKey, stored::layout,
+    BlockIx, CheckpointOwner, ComponentId, Interruption, Json, NoVerdict, RunId, StepIx, Task, TaskId, Text,
+    Timestamp, Token, Wait, WorkspaceKey, stored::layout,
 };
 
 /// The label of a worker that finishes and repeats jobs.
@@ -28,16 +28,8 @@ pub(crate) const UNFIT_LABEL: &str = "orc.unfit";
 /// The name of the checkpoint with the files of a script with effects.
 pub(crate) const EFFECTS_SESSION: &str = "orc.effects";
 
-/// The worker could not start the attempt.
-pub(crate) const WORKER_UNFIT: &str = "WORKER_UNFIT";
-/// The worker's disk was full during the attempt.
-pub(crate) const DISK_FULL: &str = "DISK_FULL";
-/// The attempt has stored its work, and waits for an overloaded model.
-pub(crate) const MODEL_BUSY: &str = "MODEL_BUSY";
-/// The actions that wait for their host without a slot.
+/// The actions that merge a pull request.
 pub(crate) const MERGE_ACTIONS: [&str; 2] = ["repo.merge", "repo.land"];
-/// An attempt with effects outside its workspace was interrupted.
-pub(crate) const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";
 
 impl crate::Failure {
     /// Whether the step's program has run to its end, and may have written files.
@@ -206,11 +198,12 @@ impl Task {
         self.job.as_ref().is_some_and(|job| job.turn == JobTurn::Waits)
     }
 
-    /// Whether a merge pauses between two reads of its host. The pause after a failed attempt is another one.
-    pub fn awaits_host(&self) -> bool {
+    /// Whether the task waits for a wake. The pause after a failed attempt is another one.
+    pub fn awaits_wake(&self) -> bool {
+        let wake = Interruption::Reported(NoVerdict::Wait(Wait::Wake));
+        let is_recorded = self.interruptions.as_ref().map(|all| all.latest == Some(wake));
         self.status == crate::TaskStatus::Retrying
-            && MERGE_ACTIONS.contains(&&*self.action)
-            && self.history.last().is_none_or(|attempt| attempt.ended_at < self.queued_at)
+            && is_recorded.unwrap_or_else(|| crate::decide::legacy::is_paused_merge(self))
     }
 
     /// Whether the task stays out of its queue.

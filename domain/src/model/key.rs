@@ -29,6 +29,15 @@ pub struct KeyRecord {
     pub expires_at: Option<Timestamp>,
 }
 
+/// The numbers that a restored cluster skips, because the lost cluster may have used them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VersionGap {
+    /// Later versions are above this number.
+    pub end: u64,
+    /// The most versions that one key had stored since the previous gap.
+    pub versions_before_max: u64,
+}
+
 /// A stored version of a state key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionRecord {

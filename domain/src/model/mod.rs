@@ -3,6 +3,7 @@
 pub mod access;
 pub mod approval;
 pub mod artifact;
+pub mod attempt;
 pub mod audit;
 pub mod blob;
 pub mod budget;
@@ -29,6 +30,7 @@ pub mod ids;
 pub mod job;
 pub mod key;
 pub mod log_bundle;
+pub mod mailbox;
 mod memory;
 pub mod message;
 pub mod names;

@@ -100,7 +100,7 @@ pub struct Run {
     pub earlier: Option<Earlier>,
     /// The progress of the handlers, once all steps have ended.
     pub handling: Option<Box<Handling>>,
-    /// The signals that no step has consumed yet, oldest first.
+    /// The signals that arrived before version 7 of the rules. Read them through [`Run::waiting_signals`].
     pub signals: Vec<(Text, Json)>,
     pub group: Option<Group>,
     /// The deduplication key. A workflow can have only one live run with a given key.
@@ -130,6 +130,7 @@ pub struct Run {
     pub approved_by: Option<Text>,
     /// Set until a person resumes the run or approves its start.
     pub lost_work: Option<LostWork>,
+    pub mailbox: Option<Box<crate::Mailbox>>,
 }
 
 layout! {
@@ -147,6 +148,7 @@ layout! {
     10 since V6: masks;
     11 since V6: approved_by;
     12 since V6: lost_work;
+    13 since V7: mailbox;
 }
 
 /// Why a run of a restored cluster may repeat work of the lost one. The runs that it starts or triggers inherit this.
@@ -230,6 +232,7 @@ impl Run {
             approved_by: None,
             lost_work: create.lost_work,
             masks: create.masks.clone(),
+            mailbox: create.mailbox.clone(),
         }
     }
 

@@ -6,7 +6,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{
-    component::DISK_LABEL,
+    component::{ANY_DISK, DISK_LABEL},
     group::NewestHolder,
     ids::{ActionName, BlockIx, ComponentId, Labels, Priority, RunId, TaskId, Text, Timestamp},
     run::Failure,
@@ -203,6 +203,13 @@ impl Task {
         self.workspace()?.worker.as_ref().and(self.labels.get(DISK_LABEL))
     }
 
+    /// The labels that the task would demand after its workspace had left its disk.
+    pub(crate) fn labels_elsewhere(&self) -> Labels {
+        let mut labels = self.labels.clone();
+        labels.extend(self.disk().map(|_| (DISK_LABEL.into(), ANY_DISK.into())));
+        labels
+    }
+
     pub(crate) fn turn_key(&self) -> Option<TurnKey> {
         self.fairness().map(|fairness| (self.rotation_name(), self.priority, fairness.key.clone()))
     }
@@ -231,6 +238,8 @@ pub enum SchedulerRow {
     LastTurns(Share, LastTurns),
     /// The workers of the tokens with this name take only deployments. The row outlasts its environment.
     ReservedToken(Text),
+    /// One for each restore from a backup, in ascending order.
+    VersionGaps(Vec<crate::VersionGap>),
 }
 
 impl SchedulerRow {
@@ -246,6 +255,7 @@ impl SchedulerRow {
             SchedulerRow::Absence(disk, _) => format!("d{disk}").into(),
             SchedulerRow::Newest(holder) => NewestHolder::row_key(&holder.workflow, &holder.group),
             SchedulerRow::ReservedToken(name) => format!("e{name}").into(),
+            SchedulerRow::VersionGaps(_) => "v".into(),
             SchedulerRow::LastTurns(share, _) => {
                 format!("s{}{}", u8::from(share.is_of_forks), share.repo).into()
             }
@@ -261,6 +271,7 @@ impl SchedulerRow {
             | SchedulerRow::Rotation(..)
             | SchedulerRow::LastTurns(..)
             | SchedulerRow::ReservedToken(_)
+            | SchedulerRow::VersionGaps(_)
             | SchedulerRow::Newest(_) => None,
         }
     }

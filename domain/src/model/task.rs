@@ -81,6 +81,11 @@ pub struct Task {
     pub share: Option<Arc<crate::Share>>,
     /// The step is in an environment that has its own workers. Unlike a label, no file can set this.
     pub is_reserved: bool,
+    pub interruptions: Option<Box<crate::Interruptions>>,
+    /// Only set together with `assignment`.
+    pub absence: Option<Box<crate::Absence>>,
+    /// No time limit of the task expires before this time, because a report may be on its way.
+    pub due_min: Option<Timestamp>,
 }
 
 layout! {
@@ -96,6 +101,9 @@ layout! {
     8 since V6: withdrawn_count;
     9 since V6: share;
     10 since V6: is_reserved;
+    11 since V7: interruptions;
+    12 since V7: absence;
+    13 since V7: due_min;
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -246,6 +254,9 @@ impl Task {
             share: None,
             is_reserved: false,
             workflow: None,
+            interruptions: None,
+            absence: None,
+            due_min: None,
         }
     }
 
@@ -297,11 +308,13 @@ impl Task {
 
     /// Returns the time at which the task's next deadline or delay expires.
     pub fn due_at(&self) -> Option<Timestamp> {
-        if let Some(overdue) = &self.overdue {
-            return Some(overdue.deadline);
-        }
-        let next = self.next_at();
-        next.into_iter().chain(self.total_deadline()).min()
+        let limit = match (&self.absence, &self.overdue) {
+            (Some(absence), _) => absence.due_at(),
+            (None, Some(overdue)) => Some(overdue.deadline),
+            (None, None) => self.limit_at().into_iter().chain(self.total_deadline()).min(),
+        };
+        let timer = if let Some(WakeUp::Timer(at)) = self.wake_up() { Some(at) } else { None };
+        limit.map(|at| at.max(self.due_min.unwrap_or(at))).into_iter().chain(timer).min()
     }
 
     /// When the task's total timeout expires. This timeout spans all attempts and all time spent waiting.
@@ -310,9 +323,8 @@ impl Task {
         total.map(|timeout| self.created_at + timeout)
     }
 
-    fn next_at(&self) -> Option<Timestamp> {
+    fn limit_at(&self) -> Option<Timestamp> {
         match self.status {
-            TaskStatus::Blocked if self.waits_for.is_empty() => self.run_at,
             TaskStatus::Queued if self.is_held() => None,
             TaskStatus::Queued => self.queue_timeout.map(|timeout| self.queued_at + timeout),
             TaskStatus::Running => {
@@ -320,13 +332,19 @@ impl Task {
                 let cancel = self.cancel.as_ref().map(|cancel| cancel.deadline);
                 deadline.into_iter().chain(cancel).min()
             }
-            TaskStatus::Retrying => self.retry_at,
             TaskStatus::Blocked
+            | TaskStatus::Retrying
             | TaskStatus::Completed
             | TaskStatus::Failed
             | TaskStatus::Cancelled
             | TaskStatus::TimedOut => None,
         }
+    }
+
+    /// Removes the running attempt, with all that is stored about it.
+    pub(crate) fn end_attempt(&mut self) -> Option<Assignment> {
+        (self.overdue, self.absence) = (None, None);
+        self.assignment.take()
     }
 
     /// The maximum number of attempts in a task's history.

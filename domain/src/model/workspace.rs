@@ -61,8 +61,11 @@ impl Workspace {
     pub(crate) const COUNT_MAX: usize = 100_000;
     pub(crate) const KEEP_AFTER_SUCCESS: Duration = Duration::from_hours(1);
     pub(crate) const KEEP_AFTER_FAILURE: Duration = Duration::from_hours(24);
-    /// A step waits for an absent worker this many times as long as an attempt does. That covers a restart.
-    pub(crate) const GRACE_FACTOR: u32 = 12;
+
+    /// How long a step waits for the worker that has its folder. That covers a restart.
+    pub(crate) fn absence_max(config: &crate::ClusterConfig) -> Duration {
+        config.disconnect_grace.saturating_mul(12)
+    }
 
     /// `seq` is the number of the last event.
     pub(crate) fn new(key: WorkspaceKey, seq: u64) -> Workspace {

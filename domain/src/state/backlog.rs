@@ -2,12 +2,14 @@
 //! needs no scan.
 
 use alloc::{
+    borrow::Cow,
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
 use core::cmp::Reverse;
 
 use crate::{
+    Component,
     model::{
         ids::{ActionName, Labels, TaskId, Timestamp},
         task::{DeadTask, Task, TaskStatus, WakeUp},
@@ -17,7 +19,7 @@ use crate::{
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ActionBacklog {
-    /// Tasks that are waiting for a component, including the tasks of paused runs.
+    /// Tasks that are waiting for a component, including the tasks of paused runs and of absent workers.
     pub queued: u32,
     /// Queued tasks whose run is paused. These tasks are also counted in `queued`.
     pub held: u32,
@@ -53,6 +55,7 @@ impl Backlog {
         match task.status {
             TaskStatus::Blocked => count(&mut counts.blocked),
             TaskStatus::Retrying => count(&mut counts.retrying),
+            TaskStatus::Running if task.is_reassignable() => count(&mut counts.queued),
             TaskStatus::Running => count(&mut counts.running),
             TaskStatus::Queued => {
                 count(&mut counts.queued);
@@ -124,15 +127,19 @@ pub struct Demand {
 impl State {
     /// Scans the queued tasks. Those of a started job wait for its own worker, and are left out.
     pub fn demand(&self) -> BTreeMap<(ActionName, Labels), Demand> {
-        let (mut demand, mut workspaces) = (BTreeMap::new(), BTreeSet::new());
+        let mut demand: BTreeMap<(&ActionName, Cow<'_, Labels>), Demand> = BTreeMap::new();
+        let mut workspaces = BTreeSet::new();
         for (_, task) in self.tasks.iter() {
-            let is_open = task.wake_up() == Some(WakeUp::Queue)
-                && task.disk().is_none()
-                && !self.meta.paused_actions.contains(&task.action);
+            let is_queued = task.wake_up() == Some(WakeUp::Queue) && task.disk().is_none();
+            let is_open =
+                (is_queued || task.is_reassignable()) && !self.meta.paused_actions.contains(&task.action);
             if is_open && task.workspace().is_none_or(|used| workspaces.insert(&used.key)) {
-                let entry = demand.entry((&task.action, &task.labels)).or_insert_with(|| {
-                    let workers =
-                        self.workers_for(&task.action, &task.labels).filter(|worker| worker.accepts(task));
+                let labels =
+                    if is_queued { Cow::Borrowed(&task.labels) } else { Cow::Owned(task.labels_elsewhere()) };
+                let entry = demand.entry((&task.action, labels)).or_insert_with_key(|(action, labels)| {
+                    let fits =
+                        |worker: &&Component| worker.fits(action, labels) && worker.serves(task.source());
+                    let workers = self.workers_for(action, labels).filter(fits);
                     Demand {
                         jobs: 0,
                         oldest: task.ready_at,
@@ -144,7 +151,7 @@ impl State {
         }
         demand
             .into_iter()
-            .map(|((action, labels), entry)| ((action.clone(), labels.clone()), entry))
+            .map(|((action, labels), entry)| ((action.clone(), labels.into_owned()), entry))
             .collect()
     }
 }

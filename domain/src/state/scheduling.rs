@@ -63,6 +63,13 @@ impl State {
         self.runs_within_workflow(run).find(|run| run.block == 0 || is_item(run)).unwrap_or(run)
     }
 
+    pub(crate) fn version_gaps(&self) -> &[crate::VersionGap] {
+        match self.scheduler.get(&SchedulerRow::VersionGaps(Vec::new()).key()) {
+            Some(SchedulerRow::VersionGaps(gaps)) => gaps,
+            _ => &[],
+        }
+    }
+
     pub fn action_limits(&self) -> &BTreeMap<ActionName, RateLimit> {
         &self.indexes.scheduler.action_limits
     }

@@ -83,6 +83,10 @@ fn at_most_once_is_possible() {
     cluster.ok(Command::CreateTasks { tasks: vec![task] });
     cluster.ok(lose(ANN, session));
     cluster.pass(Duration::from_secs(5));
+    cluster.connect(BOB, 1, vec![]);
+    cluster.pass(Duration::from_secs(599));
+    assert_eq!(cluster.task(1).status, TaskStatus::Running, "its worker may still return");
+    cluster.pass(Duration::from_secs(1));
     assert_eq!((cluster.task(1).status, cluster.task(1).attempts), (TaskStatus::Failed, 1));
 }
 

@@ -78,13 +78,13 @@ fn a_retry_waits_for_the_timed_out_attempt_and_keeps_its_output() {
 
 #[test]
 fn time_without_a_leader_does_not_count_toward_the_grace_of_a_worker() {
-    for (away, expected) in [(4, None), (5, Some("COMPONENT_LOST"))] {
+    for (away, expected) in [(4, 0), (5, 1)] {
         let mut cluster = started(|work| (work.timeout, work.retry.lost_max) = (60 * SECOND, 0));
         cluster.ok(Command::EndNodeSessions { node: NodeId(1), except: vec![] });
         cluster.clock = cluster.clock + 7 * SECOND;
         cluster.ok(Command::RenewGrace);
         cluster.pass(away * SECOND);
-        assert_eq!(code(&cluster), expected);
+        assert_eq!(cluster.state.absent_attempts().count(), expected);
     }
 }
 

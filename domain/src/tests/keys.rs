@@ -281,3 +281,27 @@ fn the_step_with_the_most_snapshots_loses_its_oldest() {
     }
     assert_eq!(cluster.state.snapshots.len(), 5);
 }
+
+#[test]
+fn versions_do_not_repeat_after_a_restore_and_the_history_stays() {
+    let mut cluster = Cluster::new();
+    cluster.configure(|config| config.versions_max = 3);
+    let key: StateKey = "stock".parse().unwrap();
+    let set = |expect| Command::SetState { key: key.clone(), value: Some("1".into()), expect };
+    let stored = |cluster: &Cluster| {
+        let all = (1..=4).chain(cluster.state.version_gaps().iter().flat_map(|gap| gap.end + 1..gap.end + 5));
+        all.filter(|version| cluster.state.versions.latest(&(key.clone(), *version)).is_some()).count()
+    };
+    (0..4).for_each(|_| _ = cluster.ok(set(Expect::Any)));
+    for restore in [1, 2] {
+        cluster.ok(Command::StartFromBackup { token_min: Token(restore << 40) });
+        assert_eq!(cluster.ok(set(Expect::Any)), Answer::Key { version: (restore << 40) + 1 });
+        cluster.refused(set(Expect::Version(5)));
+        assert_eq!(
+            (stored(&cluster), cluster.state.meta.messages_sent),
+            (3 + restore as usize, restore << 40)
+        );
+    }
+    (0..3).for_each(|_| _ = cluster.ok(set(Expect::Any)));
+    assert_eq!(stored(&cluster), 3);
+}

@@ -1,6 +1,7 @@
 //! Tests of the rules, both as single examples and as seeded random histories. This file has the shared
 //! fixture (a cluster with a single state) and shorthands for commands.
 
+mod absence;
 mod access;
 mod approvals;
 mod artifact;
@@ -37,10 +38,12 @@ mod log_bundles;
 mod lost_work;
 mod messages;
 mod models;
+mod no_verdict;
 mod properties;
 mod questions;
 mod random;
 mod random_blobs;
+mod random_breaks;
 mod random_deployments;
 mod random_file_schedules;
 mod random_questions;
@@ -168,6 +171,11 @@ impl Cluster {
             retry_after: None,
             output,
         });
+    }
+
+    pub(super) fn report(&mut self, task: TaskId, result: AttemptResult, was_in_time: Option<bool>) {
+        let token = self.token(task);
+        self.ok(Command::EndAttempt(Box::new(AttemptEnd { task, token, result, was_in_time })));
     }
 
     pub(super) fn start_run(&mut self, id: u128, steps: Vec<StepDef>) {

@@ -85,6 +85,16 @@ pub(super) fn random_command(rng: &mut Rng, state: &State, next: u128) -> Comman
             session: session.unwrap_or(SessionId(Uuid::from_u128(next))),
             node: NodeId(1 + rng.below(3)),
         },
+        12 if state.rules() >= Rules::V7 => Command::OpenSession(Box::new(OpenSession {
+            held: random_held(rng, state, &component),
+            component,
+            session: SessionId(Uuid::from_u128(next)),
+            node: NodeId(1 + rng.below(3)),
+            process: rng.pick(&["one", "two"]).map(Text::from),
+            resumes: session.filter(|_| rng.chance(20)),
+        })),
+        34 if state.rules() >= Rules::V7 && rng.chance(30) => Command::ReleaseRun { run },
+        35 if state.rules() >= Rules::V7 && rng.chance(10) => Command::RenewGrace,
         11..=14 => Command::ConnectComponent {
             held: random_held(rng, state, &component),
             component,

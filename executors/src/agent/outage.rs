@@ -12,7 +12,7 @@ use super::providers::Protocol;
 use crate::proxy::Setback;
 
 /// The cluster assigns the task again after a pause, and does not count the attempt.
-pub(super) const MODEL_BUSY: &str = "MODEL_BUSY";
+pub(super) use crate::faults::MODEL_BUSY;
 const AGENT_FAILED: &str = "AGENT_FAILED";
 /// The limits for a wait in the slot, which equal those in the cluster's rules.
 const WAITS_MAX: u32 = 20;

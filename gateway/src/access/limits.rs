@@ -152,7 +152,11 @@ impl Gateway {
                 check_list(call, &paging::words(query.workflow.as_deref()), workflows)
             }
             Scope::ApprovalList => check_approval_list(call, workflows),
-            Scope::Start => check_start(call, reach.started),
+            // A signal changes a run that another caller may have started.
+            Scope::Start if caller.endpoint.path == orc_api::paths::SIGNAL => {
+                check_start(call, &call.json::<orc_api::SignalOrStart>()?.run, workflows)
+            }
+            Scope::Start => check_start(call, &call.json()?, reach.started),
             Scope::Workflow => within(workflows, &call.param("name")?, "use this workflow in this way"),
             Scope::Schedule => self.check_schedule(call, workflows).await,
             Scope::Approval => {
@@ -299,8 +303,7 @@ fn artifact_ids(json: &[u8]) -> BTreeSet<ArtifactId> {
     found.filter_map(|text| std::str::from_utf8(text).ok()?.parse::<ArtifactId>().ok()).collect()
 }
 
-fn check_start(call: &Call, workflows: &[Text]) -> Result<(), Refusal> {
-    let body: StartRun = call.json()?;
+fn check_start(call: &Call, body: &StartRun, workflows: &[Text]) -> Result<(), Refusal> {
     let Some(name) = body.workflow.as_ref().filter(|_| body.definition.is_none()) else {
         return Err(beyond(&call.caller, "start a workflow from a file, only a stored one by its name"));
     };

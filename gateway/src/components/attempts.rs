@@ -4,10 +4,13 @@
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
 use orc_api::{
-    AttemptHeartbeat, AttemptPulse, CompleteAttemptWithVars, ErrorBody, FailAttemptLeaving, Raw, TaskChanged,
-    TaskStatus, codes,
+    AttemptHeartbeat, AttemptPulse, CompleteAttemptWithVars, Ending, ErrorBody, FailAttemptLeaving, Raw,
+    TaskChanged, TaskStatus, WaitFor, codes,
 };
-use orc_domain::{Command, Failure, HeldAttempt, Json, Rejection, Rules, Task, TaskId, Text, Token};
+use orc_domain::{
+    AttemptEnd, AttemptResult, Command, Failure, FailureReport, HeldAttempt, Json, NoVerdict, Rejection,
+    Rules, Task, TaskId, Text, Token, Unfit, Wait,
+};
 use orc_internal::{json_text, redaction::End};
 use orc_services::secrets::Redaction;
 use orc_workflow::surrogates;
@@ -38,9 +41,10 @@ pub async fn complete(gateway: Arc<Gateway>, call: Call) -> Answered {
     if body.vars.is_some() {
         gateway.confirm_rules(Rules::V3).await?;
     }
-    let command = gateway.completed(&call.caller, task, Token(body.token), output, body.vars.as_deref());
-    let is_complete = !matches!(command, Command::FailTask { .. });
-    let accepted = gateway.command(&call, command).await?;
+    let report = Report { caller: &call.caller, task, token: Token(body.token), ending: call.added_query()? };
+    let result = gateway.completed(report, output, body.vars.as_deref());
+    let is_complete = matches!(result, AttemptResult::Completed { .. });
+    let accepted = gateway.command(&call, gateway.end_command(report, result)).await?;
     gateway
         .changed(task, accepted, if is_complete { TaskStatus::Completed } else { TaskStatus::Failed })
         .await
@@ -58,8 +62,9 @@ pub async fn fail(gateway: Arc<Gateway>, call: Call) -> Answered {
     if output.is_some() {
         gateway.confirm_rules(Rules::V1).await?;
     }
-    let command = gateway.failed(&call.caller, task, Token(body.token), &body.error, retry_after, output);
-    let accepted = gateway.command(&call, command).await?;
+    let report = Report { caller: &call.caller, task, token: Token(body.token), ending: call.added_query()? };
+    let result = gateway.failed(report, &body.error, retry_after, output);
+    let accepted = gateway.command(&call, gateway.end_command(report, result)).await?;
     gateway.changed(task, accepted, TaskStatus::Failed).await
 }
 
@@ -126,28 +131,72 @@ fn storable(json: &str) -> Result<Cow<'_, str>, String> {
     readable(json)
 }
 
+/// The parts of a worker's report that every result has.
+#[derive(Clone, Copy)]
+pub struct Report<'a> {
+    pub caller: &'a Caller,
+    pub task: TaskId,
+    pub token: Token,
+    pub ending: Ending,
+}
+
+fn no_verdict(ending: Ending) -> Option<NoVerdict> {
+    Some(match (ending.wait, ending.unfit) {
+        (Some(WaitFor::Answer), _) => NoVerdict::Wait(Wait::Answer),
+        (Some(WaitFor::Time), _) => NoVerdict::Wait(Wait::Time),
+        (Some(WaitFor::Wake), _) => NoVerdict::Wait(Wait::Wake),
+        (_, Some(orc_api::Unfit::BeforeStart)) => NoVerdict::Unfit(Unfit::BeforeStart),
+        (_, Some(orc_api::Unfit::Halfway)) => NoVerdict::Unfit(Unfit::Halfway),
+        (_, Some(orc_api::Unfit::FolderLost)) => NoVerdict::Unfit(Unfit::FolderLost),
+        _ => return None,
+    })
+}
+
 impl Gateway {
-    /// Builds the command that completes an attempt. If the output cannot be stored, the command fails the
-    /// attempt instead.
-    pub fn completed(
+    /// The command for a result. Rules before version 7 ignore the report's `ending`.
+    pub fn end_command(
         &self,
-        caller: &Caller,
-        task: TaskId,
-        token: Token,
-        output: &str,
-        vars: Option<&RawValue>,
+        Report { task, token, ending, .. }: Report<'_>,
+        result: AttemptResult,
     ) -> Command {
+        let rules = self.cluster.rules();
+        match result {
+            result if rules >= Rules::V7 => {
+                Command::EndAttempt(Box::new(AttemptEnd { task, token, result, was_in_time: ending.in_time }))
+            }
+            AttemptResult::Completed { output, vars } if vars.is_empty() => {
+                Command::CompleteTask { task, token, output }
+            }
+            AttemptResult::Completed { output, vars } => {
+                Command::CompleteTaskWithVars { task, token, output, vars }
+            }
+            AttemptResult::Failed(FailureReport {
+                failure,
+                is_retryable: retryable,
+                retry_after,
+                output,
+                ..
+            }) => match output.filter(|_| rules >= Rules::V1) {
+                Some(output) => {
+                    Command::FailTaskWithOutput { task, token, failure, retryable, retry_after, output }
+                }
+                None => Command::FailTask { task, token, failure, retryable, retry_after },
+            },
+        }
+    }
+
+    /// The result of a completed attempt. If the output cannot be stored, the attempt fails instead.
+    pub fn completed(&self, report: Report<'_>, output: &str, vars: Option<&RawValue>) -> AttemptResult {
+        let Report { caller, task, token, .. } = report;
         let mut redaction = self.secrets.redaction(Some(task));
         let result = storable(output)
             .map(|output| redaction.output(&output, End::Complete))
             .and_then(|output| Ok((output, self.storable_vars(task, vars, &mut redaction)?)));
         self.log_notices(caller, task, token, redaction.notices);
         match result {
-            Ok((output, vars)) if vars.is_empty() => Command::CompleteTask { task, token, output },
-            Ok((output, vars)) => Command::CompleteTaskWithVars { task, token, output, vars },
+            Ok((output, vars)) => AttemptResult::Completed { output, vars },
             Err(message) => {
-                let failure = failure(codes::INVALID_OUTPUT, &message);
-                Command::FailTask { task, token, failure, retryable: false, retry_after: None }
+                AttemptResult::Failed(FailureReport::permanent(failure(codes::INVALID_OUTPUT, &message)))
             }
         }
     }
@@ -179,28 +228,26 @@ impl Gateway {
         Ok(vars.into_iter().map(|(name, value)| (hidden(name).into(), value.get().into())).collect())
     }
 
-    /// Builds the command that records a failed attempt. The attempt's output is included if it is within the
-    /// limits and the cluster's rules allow it.
+    /// The result of a failed attempt. The attempt's output is included if it is within the limits.
     pub fn failed(
         &self,
-        caller: &Caller,
-        task: TaskId,
-        token: Token,
+        Report { caller, task, token, ending }: Report<'_>,
         error: &ErrorBody,
         retry_after: Option<Duration>,
         output: Option<&str>,
-    ) -> Command {
+    ) -> AttemptResult {
         let mut redaction = self.secrets.redaction(Some(task));
         let failure = redacted_failure(&redaction, error);
-        let retryable = error.retryable.unwrap_or(true);
+        let is_retryable = error.retryable.unwrap_or(true);
         let output = output.and_then(|output| Some(redaction.output(&storable(output).ok()?, End::Open)));
         self.log_notices(caller, task, token, redaction.notices);
-        match output.filter(|_| self.cluster.rules() >= Rules::V1) {
-            Some(output) => {
-                Command::FailTaskWithOutput { task, token, failure, retryable, retry_after, output }
-            }
-            None => Command::FailTask { task, token, failure, retryable, retry_after },
-        }
+        AttemptResult::Failed(FailureReport {
+            failure,
+            is_retryable,
+            retry_after,
+            output,
+            no_verdict: no_verdict(ending),
+        })
     }
 
     /// Waits until a task's result has been applied, then answers with the task's status. If the task has

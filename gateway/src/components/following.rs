@@ -1,7 +1,7 @@
 //! Helps a component to keep its session at the leader. See decision 042.
 
 use orc_api::session::{NOT_LEADER, NodeMessage};
-use orc_domain::SessionId;
+use orc_domain::{SessionId, Text};
 use tokio::sync::mpsc;
 
 use crate::Gateway;
@@ -16,6 +16,8 @@ pub struct Following {
     pub follows_leader: bool,
     /// The previous session of the same process.
     pub resumes: Option<SessionId>,
+    /// The random name that the process keeps for its life.
+    pub process: Option<Text>,
 }
 
 impl Following {
@@ -25,6 +27,7 @@ impl Following {
         Following {
             follows_leader: value("follow=") == Some("leader"),
             resumes: value("resume=").and_then(|id| id.parse().ok()).map(SessionId),
+            process: value("process=").filter(|name| (16..=64).contains(&name.len())).map(Text::from),
         }
     }
 }
@@ -55,9 +58,9 @@ mod tests {
     #[test]
     fn unknown_and_malformed_parameters_are_ignored() {
         let session = Uuid::from_u128(7);
-        let both = Following { follows_leader: true, resumes: Some(SessionId(session)) };
+        let both = Following { follows_leader: true, resumes: Some(SessionId(session)), process: None };
         assert_eq!(Following::of(&format!("x=1&follow=leader&resume={session}")), both);
-        for query in ["", "follow=other&resume=7", "unfollow=leader"] {
+        for query in ["", "follow=other&resume=7", "unfollow=leader", "process=1"] {
             assert_eq!(Following::of(query), Following::default(), "{query}");
         }
     }

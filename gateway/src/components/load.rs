@@ -24,7 +24,8 @@ impl Gateway {
         let heartbeats = vitals::ask(&self.cluster, nodes, &PeerRequest::Heartbeats, own).await;
         let queue_max = self.cluster.config().messages_waiting_max;
         let report = |row: &Arc<Component>| {
-            let silence = node_of(row).and_then(|node| heartbeats.get(&node)?.silences.get(&row.id));
+            let vitals = node_of(row).and_then(|node| heartbeats.get(&node));
+            let silence = vitals.and_then(|vitals| vitals.silences.get(&row.id));
             let attempts = self.metrics.activity().attempts_of(&row.id);
             let mut load = ComponentLoad::default();
             load.last_heartbeat_at =
@@ -32,6 +33,7 @@ impl Gateway {
             load.messages_queued = self.cluster.messages(&row.id, 0, usize::MAX).len() as u64;
             load.messages_queued_max = queue_max.into();
             (load.attempts_completed, load.attempts_failed) = (attempts.completed, attempts.failed);
+            load.older_protocol = vitals.is_some_and(|vitals| vitals.unnamed_processes.contains(&row.id));
             ComponentReport::new(view(row, census.running_on(&row.id)), load)
         };
         Ok(rows.iter().map(report).collect())

@@ -17,7 +17,7 @@ use orc_api::{
 };
 use orc_domain::{
     AccessRejection, BadId, Command, ComponentId, HeldAttempt, RegisterComponent, Rejection, SessionEnd,
-    SessionId, Token, Unavailable,
+    Token, Unavailable,
 };
 use orc_workflow::surrogates;
 use tokio::{sync::mpsc, time::timeout};
@@ -99,7 +99,7 @@ async fn serve(
     };
     // Stop opening the session if the component disconnects. The component may have reconnected to another
     // node, and a new session here would replace its session there.
-    let opened = open(&gateway, &caller, &id, hello, following.resumes);
+    let opened = open(&gateway, &caller, &id, hello, &following);
     let session = match unless_disconnected(&mut frames, opened).await {
         Some(Ok(session)) => session,
         Some(Err(bye)) => return writer.end_with(*bye).await,
@@ -191,7 +191,7 @@ async fn open(
     caller: &Caller,
     id: &ComponentId,
     hello: Hello,
-    resumes: Option<SessionId>,
+    following: &Following,
 ) -> Result<SessionHandle, Box<Outgoing>> {
     let held = held(&hello.held).map_err(|Broken| bye(ByeReason::Protocol))?;
     let info = registration_from_hello(id.clone(), hello).map_err(|refusal| {
@@ -207,7 +207,9 @@ async fn open(
     };
     let register = gateway.attributed(caller, Command::RegisterComponent(Box::new(info)));
     let previous = gateway.cluster.component(id).and_then(|component| component.session.clone());
-    let request = Connect { component: id.clone(), register, held: held.clone(), resumes, orders_max };
+    let (resumes, process) = (following.resumes, following.process.clone());
+    let request =
+        Connect { component: id.clone(), register, held: held.clone(), resumes, process, orders_max };
     let connected = coordinator.connect_with(request).await;
     if let (Ok(_), Some(previous)) = (&connected, previous) {
         gateway.logs.check_reconnect(&gateway.secrets, id, &previous, &held);
@@ -288,7 +290,7 @@ impl Reader {
     /// being proposed.
     async fn take(&mut self, message: serde_json::Result<WithVars<ComponentMessage>>) -> Result<(), Broken> {
         self.link.heartbeat();
-        let WithVars { message, vars, .. } = message.map_err(|error| {
+        let WithVars { message, vars, ending, .. } = message.map_err(|error| {
             // The text of the error is not logged, because it can quote the payload.
             let (component, cause, column) = (self.link.component(), error.classify(), error.column());
             tracing::warn!(%component, ?cause, column, "a message is malformed: ending the session");
@@ -296,8 +298,10 @@ impl Reader {
         })?;
         match message {
             ComponentMessage::Hello(_) => return Err(Broken),
-            ComponentMessage::Complete(complete) => self.results.complete(complete, vars.as_deref()).await,
-            ComponentMessage::Fail(fail) => self.results.fail(fail).await,
+            ComponentMessage::Complete(complete) => {
+                self.results.complete(complete, vars.as_deref(), ending).await
+            }
+            ComponentMessage::Fail(fail) => self.results.fail(fail, ending).await,
             ComponentMessage::Log(log) => {
                 let Results { gateway, caller, .. } = &self.results;
                 self.logs.take(log, |task, token| gateway.attempt(caller, task, token).ok()).await;

@@ -5,17 +5,22 @@
 use std::{sync::Arc, time::Duration};
 
 use orc_api::{
-    codes,
+    Ending, codes,
     session::{Accepted, Ack, Complete, Fail, Nack, NodeMessage, Refused, RetryResult, Settled},
 };
 use orc_domain::{
-    AccessRejection, Command, ComponentId, MessageCommand, MessageId, Outcome, Rejection, TaskId, Token,
-    Unavailable,
+    AccessRejection, AttemptResult, Command, ComponentId, MessageCommand, MessageId, Outcome, Rejection,
+    TaskId, Token, Unavailable,
 };
 use serde_json::value::RawValue;
 use tokio::sync::{Semaphore, mpsc};
 
-use crate::{Gateway, access::Caller, components::attempts::redacted_failure, http::problem::Refusal};
+use crate::{
+    Gateway,
+    access::Caller,
+    components::attempts::{Report, redacted_failure},
+    http::problem::Refusal,
+};
 
 /// The maximum number of pending results of one session.
 const IN_FLIGHT_MAX: usize = 256;
@@ -46,19 +51,18 @@ impl Results {
     }
 
     /// Completes an attempt. If the state cannot store the output, the attempt fails instead.
-    pub async fn complete(&self, complete: Complete, vars: Option<&RawValue>) {
+    pub async fn complete(&self, complete: Complete, vars: Option<&RawValue>, ending: Ending) {
         let Complete { task_id, token, output } = complete;
-        let command = |task| self.gateway.completed(&self.caller, task, Token(token), output.get(), vars);
-        self.propose(AttemptRef { task_id, token }, command).await;
+        let result = |report: Report<'_>| self.gateway.completed(report, output.get(), vars);
+        self.propose(AttemptRef { task_id, token }, ending, result).await;
     }
 
-    pub async fn fail(&self, fail: Fail) {
+    pub async fn fail(&self, fail: Fail, ending: Ending) {
         let Fail { task_id, token, error, retry_after, output } = fail;
         let retry_after = retry_after.map(Duration::from_millis);
         let output = output.as_deref().map(RawValue::get);
-        let command =
-            |task| self.gateway.failed(&self.caller, task, Token(token), &error, retry_after, output);
-        self.propose(AttemptRef { task_id, token }, command).await;
+        let result = |report: Report<'_>| self.gateway.failed(report, &error, retry_after, output);
+        self.propose(AttemptRef { task_id, token }, ending, result).await;
     }
 
     /// Acknowledges a durable message.
@@ -104,7 +108,12 @@ impl Results {
 
     /// Waits until the number of pending results is below the limit, then proposes the result in the
     /// background. The component receives the answer later.
-    async fn propose(&self, named: AttemptRef, command: impl FnOnce(TaskId) -> Command) {
+    async fn propose(
+        &self,
+        named: AttemptRef,
+        ending: Ending,
+        result: impl FnOnce(Report<'_>) -> AttemptResult,
+    ) {
         let task = match named.task_id.parse::<TaskId>() {
             Ok(task) => task,
             Err(error) => {
@@ -112,7 +121,8 @@ impl Results {
             }
         };
         let Ok(permit) = self.permits.clone().acquire_owned().await else { return };
-        let command = self.attributed(task, Token(named.token), command(task));
+        let report = Report { caller: &self.caller, task, token: Token(named.token), ending };
+        let command = self.attributed(task, report.token, self.gateway.end_command(report, result(report)));
         let (gateway, answers) = (self.gateway.clone(), self.answers.clone());
         tokio::spawn(async move {
             let answer = gateway.result(named, command).await;

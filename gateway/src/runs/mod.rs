@@ -180,15 +180,27 @@ pub async fn terminate(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.control_run(&call, Command::TerminateRun { run, reason }).await
 }
 
+/// `POST /runs/{id}/release`
+pub async fn release(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let run = call.run_id()?;
+    let _: Reason = call.json_or_default()?;
+    gateway.control_run(&call, Command::ReleaseRun { run }).await
+}
+
 /// `POST /runs/{id}/signals/{name}`: the body becomes the output of the step that waits for the signal.
 pub async fn signal(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let (run, name) = (call.run_id()?, call.param("name")?);
-    let data: Option<Raw> = call.json_or_default()?;
+    let run = call.run_id()?;
+    let (name, data) = signal_of(&call, call.json_or_default::<Option<Raw>>()?.as_ref())?;
+    gateway.control_run(&call, Command::SignalRun { run, name, data }).await
+}
+
+/// Checks the name in the path of a call, and the data of its signal.
+fn signal_of(call: &Call, data: Option<&Raw>) -> Result<(Text, Json), Refusal> {
+    let name = call.param("name")?;
     if name.len() > 128 {
         return Err(Refusal::bad_request("a signal's name has at most 128 bytes"));
     }
-    let data = within(data.as_ref().map_or("null", |data| data.get()), "a signal's data")?;
-    gateway.control_run(&call, Command::SignalRun { run, name: Text::from(name), data }).await
+    Ok((name.into(), within(data.map_or("null", |data| data.get()), "a signal's data")?))
 }
 
 /// Checks that a JSON text is small enough for a log entry. `what` names the text in the error message.

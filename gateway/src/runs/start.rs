@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use orc_actors::plan::{PlanError, request::RunRequest};
-use orc_api::{AwaitedRun, Raw, RunStarted, StartQuery, StartRun, codes, paths};
+use orc_api::{AwaitedRun, Raw, RunStarted, SignalOrStart, StartQuery, StartRun, codes, paths};
 use orc_domain::{
     Answer, BadId, Command, CreateRun, Definition, Idempotency, Json, Priority, Rejection, StartedBy, Text,
     WorkflowName,
@@ -43,6 +43,23 @@ pub async fn start(gateway: Arc<Gateway>, call: Call) -> Answered {
         _ => Reply::json(&gateway.links.started(&started)).rev(accepted.rev),
     };
     Ok(created(reply, &started).replayed(accepted.replayed))
+}
+
+/// `POST /signals/{name}`: one log entry signals the live run of a key, or starts a run that has the signal.
+pub async fn signal_or_start(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let body: SignalOrStart = call.json()?;
+    let signal = super::signal_of(&call, body.data.as_ref())?;
+    if body.run.dedupe.is_none() {
+        let refusal =
+            Refusal::invalid("/run/dedupe", "the run needs a `dedupe` key, which selects the run to signal");
+        return Err(refusal.hint("to signal a run by its id, use `POST /runs/{id}/signals/{name}`"));
+    }
+    let wanted = gateway.plan_run(&call, &body.run).await;
+    let wanted = wanted
+        .map(|(create, definition)| (CreateRun { signal: Some(Box::new(signal)), ..create }, definition));
+    let (accepted, started) = gateway.start_or_replay(&call, wanted).await?;
+    Ok(created(Reply::json(&gateway.links.started(&started)).rev(accepted.rev), &started)
+        .replayed(accepted.replayed))
 }
 
 /// Adds the run's location to a reply. The status is 201 for a new run and 200 for a deduplicated run.
@@ -111,6 +128,9 @@ impl From<PlanError> for Refusal {
             PlanError::InputsTooLarge => Refusal::new(codes::PAYLOAD_TOO_LARGE, detail),
             PlanError::ResultsTooLarge => Refusal::new(codes::PAYLOAD_TOO_LARGE, detail)
                 .hint("repeat more steps: `failedOnly: false`, or an earlier `fromStep`"),
+            PlanError::SignalsTooLarge => Refusal::new(codes::PAYLOAD_TOO_LARGE, detail).hint(
+                "use `orc runs rerun`, and send the signals again: the events of the run have their data",
+            ),
             PlanError::RepeatsEffects(_) => Refusal::new(codes::INVALID_TRANSITION, detail).hint(
                 "retry the latest retry of this run, if it has one. `orc runs rerun` repeats all steps",
             ),

@@ -92,6 +92,9 @@ async fn forty_pipelines_complete_on_three_workers_although_one_loses_its_worksp
     let victim = worker_of_checkout(&fixture, &runs[0]).await;
     fixture.client.put("/cluster/config", r#"{"components":{"disconnectGrace":200}}"#).await.ok(200);
     fixture.kill_worker(&victim);
+    // The folder cannot be rebuilt, so the run would wait long for its worker.
+    let release = format!("/runs/{}/release", runs[0]);
+    until(|| async { (fixture.client.post(&release, "{}").await.status == 200).then_some(()) }).await;
     let lost = ended(&fixture.client, &runs[0]).await;
     assert_eq!(lost["error"]["code"], "WORKSPACE_LOST", "{lost}");
     let retry = id_of(&fixture.client.post(&format!("/runs/{}/retry", runs[0]), "{}").await.ok(201));

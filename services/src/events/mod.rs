@@ -1,6 +1,7 @@
 //! The public form of events, which streams, triggers and exporters share, and waits for events.
 
 mod access_view;
+mod attempt_view;
 mod budget_view;
 mod delivery_view;
 mod flow_view;
@@ -9,6 +10,7 @@ mod question_view;
 mod repository_view;
 mod scheduling_view;
 mod shared;
+mod signal_view;
 pub mod view;
 pub mod waiters;
 

@@ -107,6 +107,8 @@ pub fn kind(event: &Event) -> &str {
         Event::Artifact(event) => crate::artifacts::view::kind(event),
         Event::Repository(event) => super::repository_view::kind(event),
         Event::Budget(event) => super::budget_view::kind(event),
+        Event::Attempt(event) => super::attempt_view::kind(event),
+        Event::Signal(event) => super::signal_view::kind(event),
         Event::Access(event) => super::access_view::kind(event),
         Event::Delivery(event) => super::delivery_view::kind(event),
         Event::Cache(event) => cache_kind(event),
@@ -229,6 +231,8 @@ fn describe(event: &Event, names: &dyn Names) -> EventContent {
             })
         }
         Event::Question(event) => super::question_view::describe(event, names),
+        Event::Attempt(event) => super::attempt_view::describe(event, names),
+        Event::Signal(event) => super::signal_view::describe(event, names),
         Event::RunSignalled { run, name, data: sent } => {
             of_run(*run, names).and(|data| data.text("name", name).carry("data", Some(sent)))
         }
@@ -315,7 +319,7 @@ pub(super) fn of_task(task: TaskId, names: &dyn Names) -> EventContent {
     EventContent(task.to_string(), data)
 }
 
-fn of_component(component: &orc_domain::ComponentId) -> EventContent {
+pub(super) fn of_component(component: &orc_domain::ComponentId) -> EventContent {
     EventContent(component.to_string(), Data::default().text("componentId", component))
 }
 
@@ -325,7 +329,7 @@ fn deleted<I: ToString>(name: &'static str, ids: &[I]) -> EventContent {
     EventContent(ids.first().cloned().unwrap_or_default(), Data::default().with(name, ids))
 }
 
-fn of_cluster() -> EventContent {
+pub(super) fn of_cluster() -> EventContent {
     EventContent("cluster".to_owned(), Data::default())
 }
 

@@ -1,6 +1,9 @@
 //! Asks nodes for the facts that are not replicated: disk space, heartbeats and the health of integrations.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use futures::future::join_all;
 use orc_actors::CoordinatorHandle;
@@ -20,6 +23,9 @@ pub struct Vitals {
     pub disk: Option<(u64, u64)>,
     /// The time since the last heartbeat of each component with a session on the node.
     pub silences: BTreeMap<ComponentId, Duration>,
+    /// The components among those whose WebSocket session lacks the name of a process.
+    #[serde(default)]
+    pub unnamed_processes: BTreeSet<ComponentId>,
     /// The name of each integration that runs on the node, with its lasting error.
     #[serde(default)]
     pub integrations: BTreeMap<String, Option<String>>,
@@ -38,7 +44,11 @@ impl Vitals {
     }
 
     pub fn of_sessions(coordinator: &CoordinatorHandle) -> Vitals {
-        Vitals { silences: coordinator.silences(), ..Vitals::default() }
+        Vitals {
+            silences: coordinator.silences(),
+            unnamed_processes: coordinator.unnamed_processes(),
+            ..Vitals::default()
+        }
     }
 }
 

@@ -12,7 +12,7 @@ export const RULES = {
     getApproval getArtifact downloadArtifact listEvents streamEvents getRepo listRepoDeliveries listEnvironments
     listRepoFiles listRepoVerdicts listArtifacts listRunEvents streamRunLogs waitForRun waitForAny getSchedule
     getNextTimes pauseSchedule resumeSchedule triggerSchedule deleteCache setSecret deleteSecret setEnvironment
-    removeEnvironment signalRun setRunVars playStep pauseRun resumeRun approve reject cancelRun terminateRun
+    removeEnvironment signalRun setRunVars playStep pauseRun resumeRun approve reject releaseRun cancelRun terminateRun
     retryRun rerunRun runRepo
   `),
   // Lists that show a token the items of its repositories.
@@ -46,6 +46,6 @@ export const RULES = {
     sendAttemptHeartbeat getTaskLogs appendLogs streamTaskLogs askQuestion actOnRepository retryTask getTaskCost
     reportSpending waitForTask listWorkflows applyWorkflow validateWorkflow deleteWorkflow getWorkflow putWorkflow
     getWorkflowGraph pauseWorkflow resumeWorkflow listWorkflowVersions getWorkflowVersion diffWorkflowVersions
-    retireWorkflowVersions listWorkspaces getMetrics
+    retireWorkflowVersions listWorkspaces getMetrics signalOrStartRun
   `),
 };

@@ -49,6 +49,8 @@ struct Stored {
     answers: BTreeMap<String, (u16, Value)>,
     alive: BTreeMap<String, String>,
     tasks: BTreeMap<String, String>,
+    /// A run whose step with effects waits for an absent worker.
+    absent: Option<String>,
 }
 
 /// A node that runs on stored data. The node's wall clock is set back to when the data was stored.
@@ -151,10 +153,19 @@ impl Node {
                 );
             }
         }
-        self.call(Method::POST, &format!("/runs/{}/signals/go", stored.alive["signal"])).await?;
+        for run in ["signal", "batch"].into_iter().filter_map(|name| stored.alive.get(name)) {
+            self.call(Method::POST, &format!("/runs/{run}/signals/go")).await?;
+        }
+        if let Some(run) = &stored.absent {
+            // A restore has already ended the attempt.
+            let (status, answer) = self.call(Method::POST, &format!("/runs/{run}/release")).await?;
+            ensure!((status == 200) == has_files, "the release answers {status}: {answer}");
+            let (_, ended) = self.call(Method::GET, &format!("/runs/{run}/wait?timeout=5000")).await?;
+            ensure!(ended["error"]["code"] == "OUTCOME_UNKNOWN", "{ended}");
+        }
         let runs = ["approval", "signal", "no worker"].map(|name| &stored.alive[name]);
         // The last step of `change` needs the files of a checkpoint.
-        let newer = ["commit", "repair", "question", "subject", "job"]
+        let newer = ["commit", "repair", "question", "subject", "job", "batch"]
             .into_iter()
             .chain(has_files.then_some("change"));
         let runs = runs

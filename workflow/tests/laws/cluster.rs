@@ -98,19 +98,25 @@ impl Cluster {
     }
 
     pub fn start(&mut self, compiled: &Compiled, inputs: &Value, is_stored: bool) -> RunId {
+        let create = self.request(compiled, inputs, is_stored);
+        let id = create.id;
+        self.accept(Command::CreateRun(Box::new(create)));
+        id
+    }
+
+    pub fn request(&self, compiled: &Compiled, inputs: &Value, is_stored: bool) -> CreateRun {
         let (id, definition) = (RunId(self.new_id()), &compiled.definition);
         let inputs = compiled.inputs.resolve(inputs).expect("valid inputs");
         let mut labels = compiled.labels_of_run(&inputs, None);
         compiled.set_cache_scope(&mut labels, &inputs, None);
-        self.accept(Command::CreateRun(Box::new(CreateRun {
+        CreateRun {
             body: Some(definition.clone()),
             labels,
             group: group_of(definition, &inputs, &Value::Null).expect("a valid group"),
             origin: Origin { workflow: is_stored.then(|| stored(compiled)), ..Origin::default() },
             inputs,
             ..CreateRun::new(id, definition.id)
-        })));
-        id
+        }
     }
 
     /// Evaluates as the leader does. The rules reject the result if the step has ended in the meantime.

@@ -6,6 +6,7 @@ mod cluster;
 mod coverage;
 mod faults;
 mod generator;
+mod signals;
 mod world;
 
 use std::collections::BTreeMap;

@@ -2,7 +2,11 @@
 
 use orc_domain::{CreateRun, Definition, Failure, Job, Manual, Run, Skip, Step, StepDef, StepIx, StepStatus};
 
-use super::{PlanError, files, progress::Progress, reuse};
+use super::{
+    PlanError, files,
+    progress::{Progress, signals_to_keep},
+    reuse,
+};
 
 /// Changes a rerun of `run` so that it executes only the manual step and the steps that waited for it.
 pub fn play(
@@ -18,6 +22,8 @@ pub fn play(
     create.flow = run.flow_for_retry();
     create.masks.clone_from(&run.masks);
     create.inbox = run.inbox.clone();
+    // A run without a mailbox may come from older rules, which would refuse one.
+    create.mailbox = run.mailbox.as_ref().and_then(|_| signals_to_keep(run)).transpose()?;
     if let Some(failure) = failure_to_inherit(run) {
         create.flow.get_or_insert_default().inherited_failure = Some(failure);
     }

@@ -24,6 +24,8 @@ pub enum PlanError {
     InputsTooLarge,
     #[error("the results to take over have more than {} bytes", progress::REUSED_BYTES_MAX)]
     ResultsTooLarge,
+    #[error("the signals to take over have more than {} bytes", progress::SIGNAL_BYTES_MAX)]
+    SignalsTooLarge,
     #[error(
         "the run's files are gone, and making them again would repeat step `{0}`, which has effects outside"
     )]

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use orc_domain::{
     CHUNK_ITEMS, ChildStart, Conclusion, ContinuedBlock, ContinuedChild, CreateRun, Definition, ForEachItem,
-    Item, Job, Json, ReusedItems, RuleChange, Rules, Run, RunExtension, RunId, Step, StepIx, StepKind,
-    Unreadable, Work, shorten_printed,
+    Item, Job, Json, Mailbox, ReusedItems, RuleChange, Rules, Run, RunExtension, RunId, Step, StepIx,
+    StepKind, Unreadable, Work, shorten_printed,
 };
 
 use super::{
@@ -17,6 +17,8 @@ use crate::Archive;
 
 /// The maximum total size of the reused results, which must fit into one log entry.
 pub(super) const REUSED_BYTES_MAX: usize = 2 * 1024 * 1024;
+
+pub(super) const SIGNAL_BYTES_MAX: usize = 1024 * 1024;
 
 /// How many earlier runs to search when a retried `workflow` step looks for its previous child run.
 const EARLIER_MAX: usize = 100;
@@ -35,6 +37,7 @@ pub async fn retry(
         continue_at(archive, run, definition, start, create).await?;
         create.inbox = run.inbox.clone();
     }
+    create.mailbox = signals_to_keep(run).filter(|_| rules >= Rules::V7).transpose()?;
     if rules >= Rules::V1 {
         let open = uncached_steps(run, &definition.steps, &create.carried);
         create.carried.extend(open);
@@ -46,6 +49,12 @@ pub async fn retry(
         create.carried.push((0, Step::pending()));
     }
     Ok(())
+}
+
+/// The signals that a new run takes over from `run`, if it has any.
+pub(super) fn signals_to_keep(run: &Run) -> Option<Result<Box<Mailbox>, PlanError>> {
+    let mailbox = run.mailbox_for_retry()?;
+    Some(if mailbox.bytes() <= SIGNAL_BYTES_MAX { Ok(mailbox) } else { Err(PlanError::SignalsTooLarge) })
 }
 
 /// Gives `create` the variables of `run`, and its results before `start`.

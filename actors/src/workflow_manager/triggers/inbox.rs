@@ -11,7 +11,7 @@ use std::{
 
 use futures::{StreamExt, TryStreamExt, stream};
 use orc_domain::{
-    Command, Event, EventPage, Recorded, RunId, StepIx, StepKind, StepStatus, Text, Unreadable,
+    Command, Event, EventPage, Failure, Json, Recorded, RunId, StepIx, StepKind, StepStatus, Text, Unreadable,
 };
 use orc_workflow::{expression::RunAncestry, pattern::Pattern};
 use parking_lot::Mutex;
@@ -30,6 +30,8 @@ const PAGE_BYTES: usize = 1 << 20;
 type StepId = (RunId, StepIx);
 /// The run that owns an inbox, and an event type or pattern.
 type TopicId = (RunId, Text);
+/// A step, and the sequence number and the output of an event that it accepts.
+type Offer = (StepId, u64, Result<Json, Failure>);
 
 #[derive(Default)]
 pub(super) struct Inboxes {
@@ -61,6 +63,8 @@ struct Position {
     read: u64,
     /// The sequence number of the latest event that may be for the step.
     wanted: u64,
+    /// The oldest event that the step has accepted in its latest search.
+    offered: Option<u64>,
 }
 
 impl Position {
@@ -108,7 +112,9 @@ impl Inboxes {
         if topic.releases != inbox.releases {
             (topic.floor, topic.releases) = (inbox.since, inbox.releases);
         }
-        topic.steps.insert(step, Position { read: topic.floor, wanted: leader.state.last_seq() });
+        topic
+            .steps
+            .insert(step, Position { read: topic.floor, wanted: leader.state.last_seq(), offered: None });
         positions.topic_of.insert(step, (owner.id, kind.clone()));
         positions.behind.insert((owner.id, kind.clone()));
         self.has_work.notify_one();
@@ -151,11 +157,20 @@ impl Inboxes {
         let Some(page) = untaken(leader, &id, after, page_length(leader, &steps)).await? else {
             return Ok(());
         };
-        let deliveries = stream::iter(distribute(leader, &steps, &page.events).await);
+        let (mut deliveries, mut is_deferred) = (Vec::new(), false);
+        let offers = distribute(leader, &steps, &page.events).await;
+        self.note_offers(&id, &offers);
+        for ((run, step), seq, event) in offers {
+            match self.may_take(leader, (run, step), seq).await? {
+                true => deliveries.push(Command::DeliverEvent { run, step, seq, event }),
+                false => is_deferred = true,
+            }
+        }
+        let deliveries = stream::iter(deliveries);
         let outcomes = deliveries.map(|command| leader.propose_until_decided(None, command));
         let outcomes: Vec<_> = outcomes.buffered(IN_FLIGHT_MAX).try_collect().await?;
         // After a rejection, the step needs another event or the event needs another step.
-        let is_settled = outcomes.iter().all(|outcome| outcome.result.is_ok());
+        let is_settled = !is_deferred && outcomes.iter().all(|outcome| outcome.result.is_ok());
         if !is_settled || page.upto == after {
             sleep(PAUSE_MIN).await;
         }
@@ -171,6 +186,42 @@ impl Inboxes {
             positions.behind.insert(id);
         }
         Ok(())
+    }
+
+    fn note_offers(&self, id: &TopicId, offers: &[Offer]) {
+        for (step, position) in self.positions.lock().topic(id).into_iter().flat_map(|topic| &mut topic.steps)
+        {
+            position.offered = offers.iter().find(|offer| offer.0 == *step).map(|offer| offer.1);
+        }
+    }
+
+    /// Whether no rival in a join can have an older event than `seq`. The rivals that may have one search for it.
+    async fn may_take(&self, leader: &Leader, step: StepId, seq: u64) -> Result<bool, Unreadable> {
+        let definition = leader.state.run(&step.0).and_then(|run| leader.state.definition(&run.definition));
+        if !definition
+            .is_some_and(|definition| definition.all_steps().any(|step| step.options.join.is_some()))
+        {
+            return Ok(true);
+        }
+        let rivals =
+            leader.state.archive().inspect(move |state| state.rivals_for_event(step.0, step.1)).await?;
+        let Some(rivals) = rivals else { return Ok(false) };
+        let (mut positions, mut is_oldest) = (self.positions.lock(), true);
+        let own_topic = positions.topic_of.get(&step).cloned();
+        for rival in rivals {
+            let Some(id) = positions.topic_of.get(&rival).cloned() else { return Ok(false) };
+            let Some(position) = positions.topic(&id).and_then(|topic| topic.steps.get_mut(&rival)) else {
+                continue;
+            };
+            position.wanted = position.wanted.max(seq - 1);
+            // The steps of one topic have just been offered the same events.
+            let unknown = if own_topic.as_ref() == Some(&id) { seq } else { position.read + 1 };
+            if position.is_behind() && position.offered.unwrap_or(unknown) < seq {
+                is_oldest = false;
+                positions.behind.insert(id);
+            }
+        }
+        Ok(is_oldest)
     }
 
     /// The steps that have events to read, with their positions. Steps of older child runs come first.
@@ -225,10 +276,10 @@ async fn untaken(
 }
 
 /// Gives each step the oldest event that it accepts and that no earlier step has received.
-async fn distribute(leader: &Leader, steps: &[(StepId, u64)], events: &[Arc<Recorded>]) -> Vec<Command> {
+async fn distribute(leader: &Leader, steps: &[(StepId, u64)], events: &[Arc<Recorded>]) -> Vec<Offer> {
     let render = leader.state.renderer(events).await;
     let mut left: Vec<_> = events.iter().map(|event| (event.seq, render(event))).collect();
-    let mut commands = Vec::new();
+    let mut offers = Vec::new();
     for &((run, step), read) in steps {
         if left.is_empty() {
             break;
@@ -243,8 +294,8 @@ async fn distribute(leader: &Leader, steps: &[(StepId, u64)], events: &[Arc<Reco
             if event.is_ok() {
                 left.retain(|(other, _)| *other != seq);
             }
-            commands.push(Command::DeliverEvent { run, step, seq, event });
+            offers.push(((run, step), seq, event));
         }
     }
-    commands
+    offers
 }

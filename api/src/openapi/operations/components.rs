@@ -57,10 +57,13 @@ fn registry() -> Vec<Operation> {
 fn attempts() -> Vec<Operation> {
     let operations = [
         post(TASK_COMPLETE, "completeAttempt", "Complete an attempt")
+            .query::<Ending>()
+            .without(&["wait", "unfit"])
             .writes()
             .body::<CompleteAttemptWithVars>(r#"{"token": $FENCING_TOKEN, "output": {"accuracy": 0.91}}"#)
             .ok::<TaskChanged>("The result is recorded."),
         post(TASK_FAIL, "failAttempt", "Fail an attempt")
+            .query::<Ending>()
             .writes()
             .body::<FailAttemptLeaving>(
                 r#"{"token": $FENCING_TOKEN, "error": {"code": "NO_DATA", "message": "shard 7 is missing"}}"#,
@@ -86,7 +89,7 @@ fn attempts() -> Vec<Operation> {
             .fails(&[404])
             .ok::<BudgetAccount>("The account."),
         post(TASK_QUESTIONS, "askQuestion", "Ask a person")
-            .about("Repeat the call to read the answer. To wait without a slot, fail the attempt with the code `TASK_PARKED`.")
+            .about("Repeat the call to read the answer. To wait without a slot, fail the attempt with `wait=answer`.")
             .body::<crate::questions::AskQuestion>(r#"{"token": $FENCING_TOKEN, "question": {"prompt": "Which region?"}}"#)
             .ok::<crate::questions::QuestionAsked>("The question waits, or has its answer."),
         post(TASK_LOGS, "appendLogs", "Write to the log")

@@ -129,6 +129,20 @@ fn control() -> Vec<Operation> {
         changed(post(RUN_SIGNAL, "signalRun", "Send a signal"))
             .about("The body is the data of the signal. The run keeps the signal until a step waits for it.")
             .optional_body::<Raw>(r#"{"passed": true}"#),
+        post(SIGNAL, "signalOrStartRun", "Signal or start the run of a key")
+            .about("If the run ends before a step has taken the signal, the next run of the key gets it.")
+            .writes()
+            .continues_trace()
+            .example_ids(&["tested"])
+            .body::<SignalOrStart>(
+                r#"{"run": {"workflow": "release", "inputs": {"version": "1.4.0"}, "dedupe": "1.4.0"}, "data": 7}"#,
+            )
+            .answers::<LinkedRun>(201, "The new run, which has the signal.")
+            .ok::<LinkedRun>("The live run of the key has the signal.")
+            .fails(&[404]),
+        changed(post(RUN_RELEASE, "releaseRun", "Release a run from its absent worker"))
+            .about("Make sure first that the work has ended: the next holder of its group or environment starts at once.")
+            .optional_body::<Reason>(""),
         changed(post(RUN_VARS, "setRunVars", "Set variables"))
             .about("The body has new values for variables that the workflow declares.")
             .body::<Object>(r#"{"channel": "beta"}"#),

@@ -86,6 +86,7 @@ fn first_for<'a>(
         task.wake_up() == Some(WakeUp::Queue)
             && worker.capabilities.contains(&task.action)
             && worker.accepts(task)
+            && !(task.is_suspect() && state.indexes.runs_suspect(&worker.id))
             && task.share.as_deref().is_none_or(has_room)
             && !state.meta.paused_actions.contains(&task.action)
             && !scheduler.is_limited(&task.action)

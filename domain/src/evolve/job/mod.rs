@@ -244,7 +244,8 @@ fn requeue(state: &mut State, task: &Task, retry_at: Option<Timestamp>) {
     credit_time(state, task);
     let now = state.meta.now;
     state.change_task(&task.id, |task| {
-        (task.assignment, task.overdue, task.queued_at) = (None, None, now);
+        task.end_attempt();
+        task.queued_at = now;
         task.retry_at = retry_at.filter(|at| *at > now);
         task.status = if task.retry_at.is_some() { TaskStatus::Retrying } else { TaskStatus::Queued };
     });

@@ -47,7 +47,8 @@ impl RunEntries {
     pub(crate) fn of(run: &Run, settings: IndexSettings) -> RunEntries {
         let IndexSettings { head_start, rules } = settings;
         // Once a run is being cancelled or is cleaning up, a new run with the same `dedupe` key may start.
-        let value = run.dedupe.as_ref().filter(|_| rules == Rules::V0 || run.is_replaceable());
+        let has_key = run.is_replaceable() && !run.mailbox.as_ref().is_some_and(|own| own.has_passed_key);
+        let value = run.dedupe.as_ref().filter(|_| rules == Rules::V0 || has_key);
         RunEntries {
             candidate: Candidate::of(run, place(run.created_at, run.priority, head_start), rules),
             idle: IdleEntry::of(run, rules),

@@ -71,7 +71,7 @@ pub(crate) type Place = u64;
 /// Tasks with the same demands, priority and source are in the same queue. The last flag separates the tasks with
 /// rate limits or a fairness key, whose order is kept in [`lanes`].
 type Queue =
-    (ActionName, Labels, Priority, Option<crate::WorkflowName>, Option<Arc<crate::Share>>, bool, bool);
+    (ActionName, Labels, Priority, Option<crate::WorkflowName>, Option<Arc<crate::Share>>, bool, bool, bool);
 
 fn queue_of(task: &Task) -> Queue {
     (
@@ -81,6 +81,7 @@ fn queue_of(task: &Task) -> Queue {
         task.workflow.clone(),
         task.share.clone(),
         task.is_reserved,
+        task.is_suspect(),
         task.is_paced(),
     )
 }
@@ -91,7 +92,12 @@ pub(crate) struct Indexes {
     queues: BTreeMap<Queue, BTreeSet<(Timestamp, TaskId)>>,
     pub(crate) workers: workers::Workers,
     running_on: BTreeMap<ComponentId, BTreeSet<TaskId>>,
+    /// Counts the attempts in `running_on` that are not absent.
     running: u32,
+    pub(crate) absent_on: BTreeMap<ComponentId, BTreeSet<TaskId>>,
+    /// The absent attempts that wait for another worker, in the queues that their tasks would enter.
+    reassignable: BTreeMap<Queue, BTreeSet<(Timestamp, TaskId)>>,
+    suspects_on: BTreeMap<ComponentId, BTreeSet<TaskId>>,
     dependants: BTreeMap<TaskId, BTreeSet<TaskId>>,
     pub(crate) admission: Admission,
     idle: IdleRuns,
@@ -150,6 +156,13 @@ fn place(ready_at: Timestamp, priority: Priority, head_start: Duration) -> Place
     // Implement the head start by moving lower priorities back in the queue. Moving higher priorities forward
     // could make a position negative.
     ready_at.0.saturating_add(start.saturating_mul(u64::from(5 - priority.level())))
+}
+
+impl Task {
+    /// The task's position among the tasks of all priorities.
+    pub(crate) fn queue_place(&self, head_start: Duration) -> (Place, TaskId) {
+        (place(self.ready_at, self.priority, head_start), self.id)
+    }
 }
 
 impl Indexes {
@@ -270,12 +283,7 @@ impl Indexes {
         for dependency in &task.waits_for {
             self.dependants.entry(*dependency).or_default().insert(task.id);
         }
-        if let Some(assignment) = &task.assignment {
-            self.relist(component, |indexes| {
-                indexes.running += 1;
-                indexes.running_on.entry(assignment.component.clone()).or_default().insert(task.id);
-            });
-        }
+        self.set_attempt(task, component, true);
     }
 
     pub(crate) fn remove_task(&mut self, task: &Task, component: Option<&Component>) {
@@ -291,12 +299,29 @@ impl Indexes {
         for dependency in &task.waits_for {
             remove_from(&mut self.dependants, dependency, &task.id);
         }
-        if let Some(assignment) = &task.assignment {
-            self.relist(component, |indexes| {
-                indexes.running -= 1;
-                remove_from(&mut indexes.running_on, &assignment.component, &task.id);
-            });
+        self.set_attempt(task, component, false);
+    }
+
+    fn set_attempt(&mut self, task: &Task, component: Option<&Component>, is_in: bool) {
+        let Some(worker) = task.assignment.as_ref().map(|assignment| &assignment.component) else { return };
+        self.relist(component, |indexes| lanes::set_entry(&mut indexes.running_on, worker, &task.id, is_in));
+        match task.absence {
+            Some(_) => lanes::set_entry(&mut self.absent_on, worker, &task.id, is_in),
+            None if is_in => self.running += 1,
+            None => self.running -= 1,
         }
+        if task.is_reassignable() {
+            let mut queue = queue_of(task);
+            queue.1 = task.labels_elsewhere();
+            lanes::set_entry(&mut self.reassignable, &queue, &(task.ready_at, task.id), is_in);
+        }
+        if task.is_suspect() {
+            lanes::set_entry(&mut self.suspects_on, worker, &task.id, is_in);
+        }
+    }
+
+    pub(crate) fn runs_suspect(&self, worker: &ComponentId) -> bool {
+        self.suspects_on.contains_key(worker)
     }
 
     fn set_queued(&mut self, task: &Task, is_in: bool) {
@@ -443,7 +468,7 @@ impl Indexes {
             Some(WakeUp::Resume) => entries == 0,
             Some(WakeUp::Dependencies) => blocked() == task.waits_for.len() && queued() + running() == 0,
             Some(WakeUp::Queue) => entries == 1 && queued() == 1,
-            Some(WakeUp::Attempt) => entries == 1 && running() == 1 && due() == 1,
+            Some(WakeUp::Attempt) => entries == 1 && running() == 1 && (due() == 1 || task.absence.is_some()),
             None => false,
         }
     }
@@ -499,6 +524,7 @@ impl Indexes {
         self.dependants.get(task).into_iter().flatten().copied().collect()
     }
 
+    #[cfg(test)]
     pub(crate) fn running_on(&self, component: &ComponentId) -> Vec<TaskId> {
         self.running_on.get(component).into_iter().flatten().copied().collect()
     }
@@ -509,6 +535,10 @@ impl Indexes {
 
     pub(crate) fn first_due(&self, now: Timestamp) -> Option<Due> {
         self.due.first().filter(|(at, _)| *at <= now).map(|(_, due)| due.clone())
+    }
+
+    pub(crate) fn due_before(&self, end: Timestamp) -> impl Iterator<Item = &Due> {
+        self.due.iter().take_while(move |(at, _)| *at < end).map(|(_, due)| due)
     }
 
     pub(crate) fn next_due(&self) -> Option<Timestamp> {

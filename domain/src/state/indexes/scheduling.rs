@@ -74,7 +74,10 @@ pub(crate) struct ReadyQueue<'a> {
 }
 
 impl<'a> ReadyQueue<'a> {
-    fn new((action, labels, priority, workflow, share, is_reserved, _): &'a Queue, head: Head) -> Self {
+    fn new(
+        (action, labels, priority, workflow, share, is_reserved, is_suspect, _): &'a Queue,
+        head: Head,
+    ) -> Self {
         ReadyQueue {
             action,
             labels,
@@ -82,6 +85,7 @@ impl<'a> ReadyQueue<'a> {
                 workflow: workflow.as_ref(),
                 share: share.as_deref(),
                 is_reserved: *is_reserved,
+                is_suspect: *is_suspect,
             },
             priority: *priority,
             head,
@@ -119,6 +123,14 @@ impl Indexes {
             };
             (first, ReadyQueue::new(queue, head))
         })
+    }
+
+    /// The absent attempts that wait for another worker. Only the `oldest` of each head is set.
+    pub(crate) fn reassignable_queues(&self) -> impl Iterator<Item = ReadyQueue<'_>> {
+        let head = |oldest| Head { oldest, ..Head::default() };
+        self.reassignable
+            .iter()
+            .map(move |(queue, tasks)| ReadyQueue::new(queue, head(tasks.first().copied())))
     }
 
     #[cfg(test)]
@@ -228,6 +240,7 @@ impl Scheduler {
             SchedulerRow::ReservedToken(name) => {
                 set_member(&mut self.reserved_tokens, Some(name.clone()), is_in)
             }
+            SchedulerRow::VersionGaps(_) => {}
             SchedulerRow::Absence(disk, until) => {
                 set_value(&mut self.disks.absences, disk.clone(), is_in.then_some(*until));
                 self.disks.check(disk);

@@ -46,7 +46,7 @@ impl Shares {
 
     pub(super) fn set_task(&mut self, task: &Task, is_in: bool) {
         let Some(share) = &task.share else { return };
-        if task.assignment.is_some() {
+        if task.is_at_work() {
             self.change(share, |usage| count(&mut usage.running_tasks, is_in));
         } else if task.wake_up() == Some(WakeUp::Queue) {
             self.change(share, |usage| count(&mut usage.queued_tasks, is_in));

@@ -10,6 +10,7 @@ pub(crate) struct Subsets {
     pub awake: BTreeSet<RunId>,
     pub with_effects: BTreeSet<RunId>,
     pub with_commit: BTreeSet<RunId>,
+    pub with_mail: BTreeSet<RunId>,
 }
 
 /// The subsets that contain a run. The default is none.
@@ -18,6 +19,7 @@ pub(crate) struct InSubsets {
     is_awake: bool,
     has_effects: bool,
     has_commit: bool,
+    has_mail: bool,
 }
 
 impl InSubsets {
@@ -26,6 +28,7 @@ impl InSubsets {
             is_awake: !is_dormant(run),
             has_effects: effect::of_run(run).next().is_some(),
             has_commit: run.origin.git.is_some(),
+            has_mail: run.has_mail(),
         }
     }
 }
@@ -45,6 +48,7 @@ impl Subsets {
             (&mut self.awake, before.is_awake, after.is_awake),
             (&mut self.with_effects, before.has_effects, after.has_effects),
             (&mut self.with_commit, before.has_commit, after.has_commit),
+            (&mut self.with_mail, before.has_mail, after.has_mail),
         ] {
             if after && !before {
                 subset.insert(run);

@@ -4,6 +4,7 @@
 mod blocks;
 mod branches;
 mod random;
+mod signals;
 
 use crate::tests::*;
 
@@ -125,7 +126,7 @@ impl Flow {
     }
 
     /// Executes words: `a` completes the step, `a=2` does so with this output, `!a` fails it, and `.` lets a
-    /// second pass. `cancel`, `pause` and `resume` apply to the run.
+    /// second pass. `cancel`, `pause` and `resume` apply to the run. `+go` sends it a signal, and `+go=2` one with data.
     fn play(&mut self, script: &str) {
         for word in script.split_whitespace() {
             let time = if word == "." { SECOND } else { Duration::from_millis(1) };
@@ -136,6 +137,10 @@ impl Flow {
                 ("cancel", _) => Command::CancelRun { run, reason: "enough".into() },
                 ("pause", _) => Command::PauseRun { run },
                 ("resume", _) => Command::ResumeRun { run },
+                _ if word.starts_with('+') => {
+                    let (name, data) = word[1..].split_once('=').unwrap_or((&word[1..], "1"));
+                    Command::SignalRun { run, name: name.into(), data: data.into() }
+                }
                 (_, Some(id)) => self.failure(self.task(id)),
                 (_, None) => {
                     let (id, output) = word.split_once('=').unwrap_or((word, "1"));

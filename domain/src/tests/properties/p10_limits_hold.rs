@@ -18,6 +18,8 @@ struct LimitsHold {
     /// Name of the workflow, name of the group, and its limit.
     groups: BTreeMap<RunId, ((Text, Text), u32)>,
     attempts: BTreeMap<TaskId, ComponentId>,
+    /// These attempts do not count towards `maxConcurrentTasks`. They can exceed it when their worker returns.
+    absent: BTreeSet<TaskId>,
     slots: BTreeMap<ComponentId, u32>,
     items: BTreeMap<RunId, (RunId, StepIx)>,
     parallel: BTreeMap<(RunId, StepIx), u32>,
@@ -43,7 +45,13 @@ impl LimitsHold {
             }
             Event::TaskAssigned { task, component, .. } => {
                 self.attempts.insert(*task, component.clone());
+                self.absent.remove(task);
             }
+            Event::Attempt(event) => match **event {
+                AttemptEvent::Absent { task, .. } => drop(self.absent.insert(task)),
+                AttemptEvent::Returned { task, .. } => drop(self.absent.remove(&task)),
+                _ => {}
+            },
             Event::AttemptFailed { task, .. } | Event::TaskEnded { task, .. } => {
                 self.attempts.remove(task);
             }
@@ -100,8 +108,9 @@ impl LimitsHold {
         if begins && at_work > config.runs_active_max as usize {
             return Err(format!("{at_work} runs are at work"));
         }
-        if self.attempts.len() > config.tasks_running_max as usize {
-            return Err(format!("{} attempts run", self.attempts.len()));
+        let at_work = self.attempts.keys().filter(|task| !self.absent.contains(task)).count();
+        if matches!(event, Event::TaskAssigned { .. }) && at_work > config.tasks_running_max as usize {
+            return Err(format!("{at_work} attempts run"));
         }
         for (component, slots) in &self.slots {
             let running = self.attempts.values().filter(|runner| *runner == component).count();

@@ -99,6 +99,7 @@ impl Log {
 /// The first version under which a node proposes the command. Its result under older rules may change.
 fn rules_min(command: &Command) -> Rules {
     match command {
+        _ if command.describe().feature.rules_min == Rules::V7 => Rules::V7,
         Command::AskQuestion(_) | Command::DecideShown(_) => Rules::V5,
         Command::TriggerLabelledSchedule { .. } => Rules::V5,
         Command::Delivery(_) => Rules::V5,

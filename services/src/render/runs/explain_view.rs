@@ -305,6 +305,10 @@ fn remedy(waiting: &WaitingFor, action: &str) -> String {
         "pause" if on.starts_with("run_") => format!("`orc runs resume {on}`"),
         "pause" if !on.is_empty() => format!("`orc task backlog resume {on}`"),
         "pause" => "`orc runs resume` lets it go on".to_owned(),
+        "worker" => format!(
+            "it goes on when {on} reports or restarts. If {on} is gone for good, check the step's target, and use \
+             `orc runs release`"
+        ),
         "signal" => format!("`orc runs signal` with `{on}` lets it go on"),
         "approval" if on.is_empty() => "a person has to decide: `orc approval list`".to_owned(),
         "approval" => format!("{} decides: `orc approval list`", waiting.on.join(" or ")),

@@ -67,7 +67,7 @@ impl RunDetails<'_> {
             parent: run.parent.as_ref().map(|parent| family::parent(parent, self.parent)),
             origin: run.earlier.as_ref().map(family::origin),
             handlers: family::handlers(run, self.definition),
-            signals: run.signals.len(),
+            signals: run.waiting_signals().count(),
             group: run.group.as_ref().map(|group| group.name.to_string()),
             dedupe: run.dedupe.as_ref().map(ToString::to_string),
         }

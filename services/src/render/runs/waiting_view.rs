@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use orc_api::WaitingFor;
 use orc_domain::{
-    BlockProgress, ClusterConfig, Component, Definition, ForEachProgress, Group, Resource, Run, RunId,
-    RunStatus, Share, StepIx, StepStatus, Task, TaskStatus, Work,
+    BlockProgress, ClusterConfig, Component, Definition, ForEachProgress, Group, Interruption, NoVerdict,
+    Reassign, Resource, Run, RunId, RunStatus, Share, StepIx, StepStatus, Task, TaskStatus, Work,
 };
 
 use super::{approval_view::approvers, family_view::step_id, placement_view};
@@ -69,22 +69,23 @@ impl WaitContext {
             TaskStatus::Queued => Some(self.of_queued(task)),
             TaskStatus::Retrying => {
                 let until = task.retry_at.map(time);
-                let detail = match task.error {
-                    None if task.awaits_host() => "its merge is not allowed yet; its log says why".to_owned(),
-                    None if task.withdrawn_count > 0 => {
+                let detail = match task.interruptions.as_ref().and_then(|all| all.latest) {
+                    _ if task.awaits_wake() => "its merge is not allowed yet; its log says why".to_owned(),
+                    Some(Interruption::Reported(NoVerdict::Wait(_))) => {
+                        "it has asked for a pause, for example because its model is busy".to_owned()
+                    }
+                    Some(_) => "its worker was unfit or went away".to_owned(),
+                    None if task.error.is_none() && task.withdrawn_count > 0 => {
                         "its model is busy, or its worker was unfit".to_owned()
                     }
-                    _ => {
+                    None => {
                         format!("attempt {} failed; the next one starts after a pause", task.attempts.max(1))
                     }
                 };
                 Some(WaitingFor { until, ..reason("timer", detail) })
             }
-            TaskStatus::Running
-            | TaskStatus::Completed
-            | TaskStatus::Failed
-            | TaskStatus::Cancelled
-            | TaskStatus::TimedOut => None,
+            TaskStatus::Running => of_absence(task),
+            TaskStatus::Completed | TaskStatus::Failed | TaskStatus::Cancelled | TaskStatus::TimedOut => None,
         }
     }
 
@@ -136,6 +137,9 @@ impl WaitContext {
             Some(workspace) => format!("the worker with its workspace `{}` is busy", workspace.key.name),
             None => format!("every component that offers `{action}` is busy"),
         };
+        if task.is_suspect() {
+            detail += "; it has lost two workers, so it runs beside no other task that has";
+        }
         detail.extend(
             task.fairness()
                 .map(|fairness| format!("; its fairness key `{}` takes turns with others", fairness.key)),
@@ -283,6 +287,27 @@ impl WaitContext {
             | RunStatus::TimedOut => None,
         }
     }
+}
+
+/// Explains that the cluster does not know whether an attempt has ended.
+fn of_absence(task: &Task) -> Option<WaitingFor> {
+    let (absence, worker) = (task.absence.as_ref()?, &task.assignment.as_ref()?.component);
+    let release =
+        task.id.step().map(|(run, _)| format!("; once it has ended, `orc runs release {run}` gives it up"));
+    let detail = match (absence.reassign, absence.until) {
+        (Reassign::Now, _) => "the next free worker takes it, unless that one returns first".to_owned(),
+        (Reassign::From(_), _) => "another worker takes it soon, unless that one returns first".to_owned(),
+        (Reassign::Never, Some(_)) => format!("it cannot be repeated{}", release.unwrap_or_default()),
+        (Reassign::Never, None) => {
+            format!("it keeps its group or environment{}", release.unwrap_or_default())
+        }
+    };
+    let detail = format!("its worker {worker} does not report, and may still be executing it: {detail}");
+    Some(WaitingFor {
+        on: vec![worker.to_string()],
+        until: absence.until.map(time),
+        ..reason("worker", detail)
+    })
 }
 
 /// Explains why a step is waiting, for steps that have started but have no task.

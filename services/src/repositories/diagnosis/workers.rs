@@ -151,6 +151,7 @@ fn offers(worker: &Component, demand: &Demand, share: &Share) -> bool {
         && worker.slots > 0
         && worker.capabilities.contains(&demand.action)
         && worker.serves(TaskSource {
+            is_suspect: false,
             workflow: None,
             share: Some(share),
             is_reserved: demand.token.is_some(),

@@ -78,7 +78,7 @@ impl Reporter {
     async fn wake(&self, repo: &Text, landings: &mut Landings) {
         let cluster = &self.service.cluster;
         let is_paused = |id: &TaskId| {
-            cluster.task(id).filter(|task| !task.status.is_terminal()).map(|task| task.awaits_host())
+            cluster.task(id).filter(|task| !task.status.is_terminal()).map(|task| task.awaits_wake())
         };
         let tasks = landings.take_due(Instant::now(), is_paused);
         if let Some(repository) = cluster.repository(repo).filter(|_| !tasks.is_empty()) {

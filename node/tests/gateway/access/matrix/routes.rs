@@ -48,9 +48,10 @@ read         -   POST       workflows/validate
 read         wtp POST       wait?timeout=1
 read|work    -   GET        workspaces?disk=:none
 write        wp  POST       runs
+write        w   POST       signals/:none
 write        wt  POST       runs/:run/signals/:none
 write        w   POST       runs/:run/pause runs/:run/resume runs/:run/vars runs/:run/steps/:step/play
-write        w   POST       runs/:run/cancel runs/:run/terminate runs/:run/retry runs/:run/rerun
+write        w   POST       runs/:run/release runs/:run/cancel runs/:run/terminate runs/:run/retry runs/:run/rerun
 write        w   POST       workflows/:workflow/pause workflows/:workflow/resume
 write        w   POST       schedules/:schedule/pause schedules/:schedule/resume schedules/:schedule/trigger
 write        kp  PUT,DELETE state/keys/:key
@@ -143,6 +144,7 @@ impl Route {
         match self.target {
             _ if !matches!(self.method, "POST" | "PUT" | "PATCH") => "",
             "runs" => r#"{"workflow": ":workflow"}"#,
+            "signals/:none" => r#"{"run": {"workflow": ":workflow", "dedupe": "one"}}"#,
             "state/keys/:key" | "secrets/:secret" => r#"{"value": "another value"}"#,
             "state/txn" => r#"{"ops": [{"op": "set", "key": ":key", "value": 2}]}"#,
             "wait?timeout=1" => r#"{"ids": [":run"]}"#,

@@ -1,0 +1,68 @@
+//! What a worker says about the end of an attempt, beside its result.
+
+use serde::{Deserialize, Serialize};
+
+/// The optional fields of `complete` and `fail`. Over plain HTTP, they are query parameters.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Ending {
+    /// The failure is no verdict: the task gives up its slot, and continues later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait: Option<WaitFor>,
+    /// The failure is no verdict: the worker could not do the work. It has no effect together with `wait`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unfit: Option<Unfit>,
+    /// Whether the result was ready before the deadline and before any `cancel`. With `true`, it counts even if a
+    /// broken connection has delayed it.
+    // This must stay the last field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub in_time: Option<bool>,
+}
+
+impl Ending {
+    /// The ending of an attempt that waits.
+    #[must_use]
+    pub fn wait(wait: WaitFor) -> Self {
+        Self { wait: Some(wait), ..Self::default() }
+    }
+
+    /// The ending of an attempt whose worker is unfit.
+    #[must_use]
+    pub fn unfit(when: Unfit) -> Self {
+        Self { unfit: Some(when), ..Self::default() }
+    }
+}
+
+impl crate::AddedQuery for Ending {
+    const NAMES: &'static [&'static str] = &["wait", "unfit", "inTime"];
+}
+
+/// What a task waits for without a slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum WaitFor {
+    /// The answers to the questions that the attempt has asked.
+    Answer,
+    /// A pause that doubles from 5 s to 5 min, or `retryAfter` if that is longer. A task may wait 20 times.
+    Time,
+    /// A change that the leader reports, or a pause of at most a minute. The task's `timeout` limits the whole wait.
+    Wake,
+}
+
+/// How far an attempt got before its worker proved unfit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub enum Unfit {
+    /// The work has not begun. A task may meet this 20 times.
+    BeforeStart,
+    /// The work was broken off, which counts as a lost attempt. The task fails when that happens for the fifth time.
+    Halfway,
+    /// The folder of the task's workspace is gone.
+    FolderLost,
+}

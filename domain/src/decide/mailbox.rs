@@ -1,0 +1,182 @@
+//! Decides which wait takes a signal, and where the signals go that no wait takes. This is law 13.
+//!
+//! # The life of a signal
+//!
+//! 1. A signal **waits** in the mailbox of the run that it was sent to. The blocks, items and handlers of that run share it.
+//! 2. The oldest signal that a step waits for is **taken**, one at a time. Everything that follows from a signal is
+//!    decided before the next one is taken, so a join that has its winner takes no second signal.
+//! 3. A taken signal **waits again**, at its old position, if its step is repeated by a retry or was inside a member that
+//!    lost a join. `evolve/mailbox.rs` does that.
+//! 4. When the run takes no more signals, those for its `dedupe` key are **passed on** to the next run of that key. The
+//!    others are **reported** when the run ends. A retry of the run still gets them.
+//!
+//! # Example
+//!
+//! A loop waits for `add` or `remove` with `join: first`, and has received `remove`, `add`. Both members begin to wait.
+//! `remove` is older, so its member wins, and the other is cancelled. The next round takes `add`.
+
+use alloc::{boxed::Box, vec, vec::Vec};
+
+use crate::{
+    CreateRun, Earlier, Event, Json, Limited, Rejection, Repeat, Role, Run, RunId, RunStatus, Signal,
+    SignalEvent, State, Step, StepIx, StepStatus, Text, Work,
+    decide::{Decided, begin::StepContext, lost_work, rivals, run, step},
+    model::{child::child_id, run::Conclusion},
+};
+
+/// The maximum number of signals that wait in one run.
+pub(super) const WAITING_MAX: u32 = 100;
+
+/// Accepts a signal for a live run.
+pub(super) fn receive(state: &State, run: &Run, signal: Signal) -> Decided {
+    if run.waiting_signals().count() >= WAITING_MAX as usize && taker(state, run, &signal.name).is_none() {
+        return Err(Rejection::LimitExceeded { what: Limited::Signals, limit: WAITING_MAX });
+    }
+    Ok(vec![received(run.id, signal)])
+}
+
+pub(super) fn received(run: RunId, Signal { name, data, is_for_key, .. }: Signal) -> Event {
+    if is_for_key {
+        SignalEvent::SentToKey { run, name, data }.into()
+    } else {
+        Event::RunSignalled { run, name, data }
+    }
+}
+
+/// Takes the next step with the mail of a run. Nothing else may be left to decide.
+pub(crate) fn deliver(state: &State, id: RunId) -> Vec<Event> {
+    let Some(owner) = state.runs.get(&id) else { return Vec::new() };
+    if !owner.is_replaceable() {
+        // The key is free from here on. Its next run must get the older signals before any newer one.
+        let passed = pass_on(state, owner, owner.handling.as_ref().map(|handling| handling.conclusion));
+        if !passed.is_empty() {
+            return passed;
+        }
+    }
+    let found = owner.waiting_signals().find_map(|signal| Some((taker(state, owner, &signal.name)?, signal)));
+    let Some(((run, step), Signal { name, data, .. })) = found else { return Vec::new() };
+    let taken = SignalEvent::Taken { owner: id, name, run: run.id, step };
+    [vec![taken.into()], step::complete(state, run, step, data)].concat()
+}
+
+/// The first step inside a run that can take a signal with this name now.
+fn taker<'a>(state: &'a State, run: &'a Run, name: &Text) -> Option<(&'a Run, StepIx)> {
+    first_waiting(state, run, name, &rivals::may_take_input)
+}
+
+pub(super) fn first_waiting<'a>(
+    state: &'a State,
+    run: &'a Run,
+    name: &Text,
+    is_able: &dyn Fn(StepContext<'a>) -> bool,
+) -> Option<(&'a Run, StepIx)> {
+    let awaits = |step: &Step| {
+        step.status == StepStatus::Waiting
+            && matches!(step.work.as_deref(), Some(Work::Signal(wanted)) if wanted == name)
+    };
+    let mut own = (0..).zip(&run.steps).filter(|(_, step)| awaits(step)).map(|(place, _)| (run, place));
+    own.find(|(run, place)| is_able(StepContext::new(state, run, *place))).or_else(|| {
+        let children = state.indexes.children(&run.id).filter_map(|child| state.runs.get(&child));
+        children.filter(|child| child.block > 0).find_map(|child| first_waiting(state, child, name, is_able))
+    })
+}
+
+/// The events that precede the end of a run.
+pub(crate) fn before_end(state: &State, event: &Event) -> Vec<Event> {
+    let Event::RunEnded { run, conclusion, .. } = event else { return Vec::new() };
+    let Some(run) = state.runs.get(run).filter(|run| run.has_mail()) else { return Vec::new() };
+    let (mut events, heir) =
+        (pass_on(state, run, Some(*conclusion)), Heir::of(state, run, Some(*conclusion)));
+    let left = run.waiting_signals().filter(|signal| !heir.gets(signal));
+    events.extend(left.map(|Signal { name, data, .. }| not_taken(run.id, name, data)));
+    events
+}
+
+fn not_taken(run: RunId, name: Text, data: Json) -> Event {
+    SignalEvent::NotTaken { run, name, data }.into()
+}
+
+/// The run that gets the signals which a run with a `dedupe` key leaves.
+#[derive(Clone, Copy)]
+enum Heir {
+    /// The run has continued itself with `detach`.
+    Continuation(RunId),
+    /// The run that a call with the key would reach or start.
+    NextOfKey,
+    None,
+}
+
+impl Heir {
+    /// `conclusion` is `None` while the steps of the run are being stopped.
+    fn of(state: &State, run: &Run, conclusion: Option<Conclusion>) -> Heir {
+        let Some(mailbox) = run.mailbox.as_deref().filter(|_| run.dedupe.is_some()) else {
+            return Heir::None;
+        };
+        if let [only] = mailbox.continuations[..]
+            && matches!(conclusion, Some(Conclusion::Success | Conclusion::Gated))
+            && state.runs.contains(&only)
+        {
+            return Heir::Continuation(only);
+        }
+        // A run that has taken nothing would start its successors for ever, and a cancellation must end the work.
+        let has_taken = mailbox.signals.iter().any(|signal| signal.taken_by.is_some());
+        let is_cancelled = run.cancelling.is_some() || run.status == RunStatus::Queued;
+        let may_continue = conclusion.is_none() && !mailbox.continuations.is_empty();
+        if has_taken && !is_cancelled && !may_continue { Heir::NextOfKey } else { Heir::None }
+    }
+
+    fn gets(self, signal: &Signal) -> bool {
+        match self {
+            Heir::Continuation(_) => true,
+            Heir::NextOfKey => signal.is_for_key,
+            Heir::None => false,
+        }
+    }
+}
+
+fn pass_on(state: &State, run: &Run, conclusion: Option<Conclusion>) -> Vec<Event> {
+    let heir = Heir::of(state, run, conclusion);
+    let mut events = Vec::new();
+    let has_key = run.mailbox.as_ref().is_some_and(|mailbox| !mailbox.has_passed_key);
+    if let Heir::Continuation(to) = heir
+        && has_key
+        && holder_of_key(state, run).is_none_or(|holder| holder == run.id)
+    {
+        events.push(SignalEvent::KeyPassed { run: run.id, to }.into());
+    }
+    let passed = run.waiting_signals().filter(|signal| heir.gets(signal));
+    events.extend(passed.map(|signal| SignalEvent::PassedOn { run: run.id, signal }.into()));
+    events
+}
+
+fn holder_of_key(state: &State, run: &Run) -> Option<RunId> {
+    state.indexes.duplicate(&run.origin.concurrency_name(&run.workflow, state.rules()), run.dedupe.as_ref()?)
+}
+
+/// A request for the next run of a key, like the one that started `run`.
+pub(crate) fn successor(state: &State, run: &Run) -> Box<CreateRun> {
+    Box::new(CreateRun {
+        body: state.definitions.share(&run.definition),
+        inputs: run.inputs.clone(),
+        labels: run.labels.clone(),
+        priority: run.priority,
+        origin: run.origin.clone(),
+        earlier: Some(Earlier { run: run.id, how: Repeat::Detached }),
+        group: run.group.clone(),
+        dedupe: run.dedupe.clone(),
+        masks: run.masks.clone(),
+        lost_work: lost_work::of(state, run),
+        ..CreateRun::new(child_id(state.meta.now, run.id, Role::Step(StepIx::MAX)), run.definition)
+    })
+}
+
+/// Gives a signal that has left the run `from` to the run of its key. An accepted signal ignores [`WAITING_MAX`].
+pub(super) fn arrive(state: &State, from: RunId, successor: &CreateRun, signal: &Signal) -> Vec<Event> {
+    if let Some(holder) = run::live_duplicate(state, successor) {
+        return vec![received(holder, signal.clone())];
+    }
+    match run::create(state, successor).ok().filter(|_| signal.is_for_key) {
+        Some(created) => [created, vec![received(successor.id, signal.clone())]].concat(),
+        None => vec![not_taken(from, signal.name.clone(), signal.data.clone())],
+    }
+}

@@ -1,0 +1,90 @@
+//! Applies the events about interrupted and absent attempts, and renews time limits after an outage.
+
+use alloc::{boxed::Box, vec::Vec};
+
+use crate::{
+    AttemptEvent, Event, JobEvent, SchedulerRow, SchedulingEvent, State, Timestamp, Work, Workspace,
+    evolve::{flow, key, scheduling::set_row},
+    state::indexes::Due,
+};
+
+pub(super) fn changed(state: &mut State, event: &AttemptEvent) {
+    match event {
+        AttemptEvent::Interrupted { task, cause } => state.change_task(task, |task| {
+            let all = task.interruptions.get_or_insert_default();
+            *all.counts.entry(*cause).or_default() += 1;
+            all.latest = Some(*cause);
+        }),
+        AttemptEvent::Absent { task, absence } => {
+            state.change_task(task, |task| task.absence = Some(Box::new(absence.clone())));
+        }
+        AttemptEvent::Returned { task, until } | AttemptEvent::Postponed { task, until } => {
+            state.change_task(task, |task| (task.absence, task.due_min) = (None, Some(*until)));
+        }
+        AttemptEvent::Resent { task, deadline } => state.change_task(task, |task| {
+            task.overdue = None;
+            task.assignment.iter_mut().for_each(|assignment| assignment.deadline = *deadline);
+        }),
+        AttemptEvent::ProcessStarted { component, process } => state.change_component(component, |row| {
+            row.end_drain();
+            row.process.clone_from(process);
+        }),
+        AttemptEvent::WorkerAwaited { component, until } => {
+            state.change_component(component, |row| row.idle_since = Some(*until));
+        }
+        AttemptEvent::LimitsRenewed { until } => renew_limits(state, *until),
+    }
+}
+
+/// Postpones the deadlines that a worker or a client could have met with a leader. Delays and schedules keep their times.
+fn renew_limits(state: &mut State, until: Timestamp) {
+    for due in Vec::from_iter(state.indexes.due_before(until).cloned()) {
+        match due {
+            Due::Run(run) => state.change_run(run, |run| run.deadline = Some(until)),
+            Due::Task(task) => state.change_task(&task, |task| task.due_min = Some(until)),
+            Due::Key(name) => key::renew(state, &name, until),
+            Due::Step(run, place) => {
+                match state.runs.get(&run).and_then(|run| run.steps[usize::from(place)].work.as_deref()) {
+                    Some(Work::Block(_)) => flow::change_block(state, run, place, |block| {
+                        block.deadline = block.deadline.map(|deadline| deadline.max(until));
+                    }),
+                    Some(
+                        Work::Signal(_)
+                        | Work::Event(_)
+                        | Work::Message(_)
+                        | Work::Child(_)
+                        | Work::ForEach(_),
+                    ) => {
+                        state.change_step(run, place, |step| step.wakes_at = Some(until));
+                    }
+                    Some(Work::Approval(_)) | None => {}
+                }
+            }
+            Due::Component(_)
+            | Due::Schedule(_)
+            | Due::Message(_)
+            | Due::Debounce(_)
+            | Due::Scheduler(_)
+            | Due::Workspace(_)
+            | Due::Account(_) => {}
+        }
+    }
+}
+
+/// The wait for the disk of an absent attempt began with the absence, and does not begin again when the attempt is lost.
+pub(super) fn date_back_absence_of_disk(state: &mut State, event: &Event) {
+    let id = match event {
+        Event::AttemptFailed { task, .. } => task,
+        Event::Scheduling(SchedulingEvent::Job(event)) => match &**event {
+            JobEvent::AttemptWithdrawn { task, .. } => task,
+            _ => return,
+        },
+        _ => return,
+    };
+    let absent =
+        state.tasks.get(id).and_then(|task| Some((task.disk()?.clone(), task.absence.as_ref()?.since)));
+    if let Some((disk, since)) = absent {
+        let until = since + Workspace::absence_max(state.config());
+        set_row(state, SchedulerRow::Absence(disk, until), true);
+    }
+}

@@ -1,0 +1,154 @@
+//! Maintains the mailboxes of runs, and gives back the signals of steps that are repeated or have lost a join.
+
+use alloc::vec::Vec;
+
+use crate::{
+    CreateRun, Event, FlowEvent, Repeat, Role, RuleChange, Run, RunId, RunStatus, Signal, SignalEvent, State,
+    StepIx, StepOutcome,
+    decide::{begin::StepContext, join},
+    evolve::following::{is_repeated, may_repeat_steps, path_of},
+};
+
+pub(super) fn changed(state: &mut State, event: &SignalEvent) {
+    match event {
+        SignalEvent::SentToKey { run, name, data } => {
+            add(state, *run, Signal::new(name.clone(), data.clone(), true))
+        }
+        SignalEvent::Taken { owner, name, run, step } => {
+            let Some((_, mut path)) = state.runs.get(run).map(|run| path_of(state, run)) else { return };
+            path.push((*step, 0));
+            state.change_run(*owner, |run| {
+                let mailbox = run.mailbox_mut();
+                let oldest =
+                    mailbox.signals.iter_mut().find(|signal| signal.is_waiting() && signal.name == *name);
+                oldest.expect("only a waiting signal is taken").taken_by = Some(path.into());
+                mailbox.trim();
+            });
+        }
+        SignalEvent::PassedOn { run, signal } => state.change_run(*run, |run| {
+            let signals = &mut run.mailbox_mut().signals;
+            signals.remove(
+                signals.iter().position(|own| own == signal).expect("only a waiting signal is passed on"),
+            );
+        }),
+        SignalEvent::KeyPassed { run, to } => {
+            let key = state.runs.get(run).and_then(|run| run.dedupe.clone());
+            state.change_run(*run, |run| run.mailbox_mut().has_passed_key = true);
+            state.change_run(*to, |run| run.dedupe = key);
+        }
+        SignalEvent::NotTaken { .. } => {} // the signal stays for a retry
+    }
+}
+
+pub(super) fn add(state: &mut State, run: RunId, signal: Signal) {
+    state.change_run(run, |run| run.mailbox_mut().signals.push(signal));
+}
+
+/// Runs while the steps and runs that an event ends are still as they were.
+pub(super) fn before(state: &mut State, event: &Event) {
+    match event {
+        _ if !state.has(RuleChange::SignalsAreKept) => {}
+        Event::Flow { run, event } => {
+            if let FlowEvent::Joined { step } = **event
+                && let Some(run) = state.runs.get(run)
+            {
+                let losers = join::losers(StepContext::new(state, run, step));
+                give_back(state, run.id, |(member, _)| losers.contains(member));
+            }
+        }
+        Event::ItemEnded { run, step, index, outcome } if !matches!(outcome, StepOutcome::Completed(_)) => {
+            let join =
+                state.runs.get(run).and_then(|run| StepContext::new(state, run, *step).step().options.join);
+            if join.is_some_and(|join| join.cancel) {
+                give_back(state, *run, |item| *item == (*step, *index));
+            }
+        }
+        Event::RunEnded { run, parent: Some(_), status, .. } if *status != RunStatus::Completed => {
+            hold_for_next_try(state, *run);
+        }
+        _ => {}
+    }
+}
+
+pub(super) fn run_created(state: &mut State, create: &CreateRun) {
+    let Some(run) = state.runs.share(&create.id).filter(|_| state.has(RuleChange::SignalsAreKept)) else {
+        return;
+    };
+    take_over_from_earlier_try(state, &run);
+    if may_repeat_steps(state, &run) {
+        give_back(state, run.id, |step| is_repeated(&run, step));
+    }
+    note_continuation(state, &run);
+}
+
+/// Lets the signals wait again that these steps of a run have taken, or any steps inside them.
+fn give_back(state: &mut State, id: RunId, is_chosen: impl Fn(&(StepIx, u32)) -> bool) {
+    let Some(run) = state.runs.get(&id) else { return };
+    let owners =
+        Vec::from_iter(state.runs_within_workflow(run).filter(|run| run.mailbox.is_some()).map(|run| run.id));
+    if owners.is_empty() {
+        return;
+    }
+    let (_, prefix) = path_of(state, run);
+    for owner in owners {
+        state.change_run(owner, |owner| {
+            for signal in owner.mailbox_mut().signals.iter_mut().filter(|signal| signal.held_for.is_empty()) {
+                signal.taken_by.take_if(|path| {
+                    path.strip_prefix(&prefix[..]).and_then(<[_]>::first).is_some_and(&is_chosen)
+                });
+            }
+        });
+    }
+}
+
+/// The parent of a child run, and the step with the index of its item or round. All tries of the child have the same.
+fn place_in_parent(run: &Run) -> Option<(RunId, (StepIx, u32))> {
+    let parent = run.parent.as_ref()?;
+    let place = match parent.role {
+        Role::Item { step, index } => (step, index),
+        Role::Round { step, .. } => (step, run.round()?.index),
+        Role::Step(step) => (step, 0),
+        Role::Handler(_) => return None,
+    };
+    Some((parent.run, place))
+}
+
+fn hold_for_next_try(state: &mut State, id: RunId) {
+    let found = state.runs.get(&id).and_then(|run| Some((run.mailbox_for_retry()?, place_in_parent(run)?)));
+    let Some((mut own, (parent, place))) = found else { return };
+    own.signals.iter_mut().for_each(|signal| signal.held_for.insert(0, place));
+    state.change_run(parent, |parent| {
+        let mailbox = parent.mailbox_mut();
+        mailbox.signals.append(&mut own.signals);
+        mailbox.trim();
+    });
+}
+
+fn take_over_from_earlier_try(state: &mut State, run: &Run) {
+    let Some((parent, place)) = place_in_parent(run) else { return };
+    let is_held = |signal: &Signal| signal.held_for.first() == Some(&place);
+    let mailbox = state.runs.get(&parent).and_then(|parent| parent.mailbox.as_deref());
+    let mut held =
+        Vec::from_iter(mailbox.iter().flat_map(|all| &all.signals).filter(|signal| is_held(signal)).cloned());
+    if !held.is_empty() {
+        held.iter_mut().for_each(|signal| _ = signal.held_for.remove(0));
+        state.change_run(parent, |parent| parent.mailbox_mut().signals.retain(|signal| !is_held(signal)));
+        state.change_run(run.id, |run| run.mailbox_mut().signals = held);
+        // A new try of an item begins again, although it is not a retry itself.
+        give_back(state, run.id, |step| is_repeated(run, step));
+    }
+}
+
+fn note_continuation(state: &mut State, run: &Run) {
+    let earlier = run.earlier.filter(|earlier| earlier.how == Repeat::Detached && run.dedupe.is_none());
+    let Some(starter) =
+        earlier.and_then(|earlier| state.runs_within_workflow(state.runs.get(&earlier.run)?).last())
+    else {
+        return;
+    };
+    let name = |run: &Run| run.origin.concurrency_name(&run.workflow, state.rules());
+    let count = starter.mailbox.as_ref().map_or(0, |mailbox| mailbox.continuations.len());
+    if starter.dedupe.is_some() && name(starter) == name(run) && count < 2 {
+        state.change_run(starter.id, |starter| starter.mailbox_mut().continuations.push(run.id));
+    }
+}
