@@ -2459,7 +2459,7 @@ async function ask(context, question) {
   const parked = new TaskError("TASK_PARKED", "the task gave up its slot to wait for an answer", {
     retryable: false
   });
-  asker.park(parked);
+  asker.park?.(parked);
   throw parked;
 }
 __name(ask, "ask");

@@ -28,7 +28,7 @@ export const ASKER = Symbol('asker');
  * @typedef {object} Asker
  * @property {Client} client
  * @property {{ taskId: string, token: number }} ref
- * @property {(reason: TaskError) => void} park Decides the result of the attempt, and aborts its signal.
+ * @property {(reason: TaskError) => void} [park] Decides the result of the attempt, and aborts its signal.
  * @property {Promise<unknown>} [sent] Settles when all questions so far have reached the cluster.
  */
 
@@ -54,6 +54,6 @@ export async function ask(context, question) {
   const parked = new TaskError('TASK_PARKED', 'the task gave up its slot to wait for an answer', {
     retryable: false,
   });
-  asker.park(parked);
+  asker.park?.(parked);
   throw parked;
 }

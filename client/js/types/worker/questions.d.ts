@@ -63,7 +63,7 @@ export type Asker = {
     /**
      * Decides the result of the attempt, and aborts its signal.
      */
-    park: (reason: TaskError) => void;
+    park?: (reason: TaskError) => void;
     /**
      * Settles when all questions so far have reached the cluster.
      */
@@ -76,7 +76,7 @@ export type AskingContext = TaskContext & {
  * @typedef {object} Asker
  * @property {Client} client
  * @property {{ taskId: string, token: number }} ref
- * @property {(reason: TaskError) => void} park Decides the result of the attempt, and aborts its signal.
+ * @property {(reason: TaskError) => void} [park] Decides the result of the attempt, and aborts its signal.
  * @property {Promise<unknown>} [sent] Settles when all questions so far have reached the cluster.
  */
 /** @typedef {TaskContext & { [ASKER]?: Asker }} AskingContext */
