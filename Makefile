@@ -111,7 +111,7 @@ lint-python: ## Ruff and mypy on the Python code of tests, tools and examples
 	$(MYPY) tests/manual/*.py tests/stored/*.py examples/app/src
 	$(MYPY) --follow-imports=silent $(TYPED_SCRIPTS) tests/kubernetes/{manifests,pods}.py \
 	  tests/install/{connected,first_commit,systems}.py \
-	  $$(ls tests/{conformance,conformance/drivers,contract,packages}/*.py | grep -v '/test_\|/conftest')
+	  $$(ls tests/{breaks,conformance,conformance/drivers,contract,packages}/*.py | grep -v '/test_\|/conftest')
 	$(MYPY) $$(ls tests/interfaces/*.py | grep -v '/test_\|/conftest')
 
 licenses: ## the licences, bans and sources of deny.toml; needs cargo-deny

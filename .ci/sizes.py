@@ -66,7 +66,7 @@ SHORT = (
     "test-js", "test-kubernetes", "test-python", "test-timed",
 )  # fmt: skip
 # These suites run only with --all.
-ONLY_FULL = ("agent-team", "chaos-mutants", "fail-points", "laws-mutants", "laws-real", "mutants")
+ONLY_FULL = ("agent-team", "breaks", "chaos-mutants", "fail-points", "laws-mutants", "laws-real", "mutants")
 FAULTS = (
     "kill-leader", "pause-leader", "power-all", "io-error-follower", "isolate-leader", "bridge", "rolling-restart",
     "membership-replace", "rotate-key",

@@ -81,6 +81,11 @@ steps:
     matrix: { suite: [agent-team] }
     reports: *reports
 
+  - id: outages
+    <<: *suite
+    if: *full
+    matrix: { suite: [breaks] }
+
   # These suites compile programs of their own, so they run in the checkout of the build.
   - id: searches
     <<: *suite

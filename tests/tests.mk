@@ -189,6 +189,11 @@ chaos-pipelines: ci-programs ## a cancel, killed workers and a killed leader in 
 	$(WITH_ORC) tools/with_docker.sh timeout 15m $(DEBUG_CHAOS) --rounds 1 \
 	  $(or $(FAULT),pipelines-cancel pipelines-kill-workers pipelines-kill-leader)
 
+breaks: ci-programs ## DEPLOYMENTS=200 while connections break and nodes are down, about 15 minutes; root; SEED=1, and RULES=6 must fail
+	@tools/chaos_needs.sh
+	$(WITH_ORC) PYTHONPATH=tools timeout $$((20 + $(or $(DEPLOYMENTS),200) / 8))m $(PYTHON) tests/breaks/run.py --out $(TARGET_DIR)/breaks \
+	  $(SEED:%=--seed %) $(DEPLOYMENTS:%=--deployments %) $(RULES:%=--rules %)
+
 MINUTES ?= 30
 
 limits: setup-release ## MINUTES=30 at every limit at once; fails above 1 GiB a node, p99 above 5 times that without, or if work is lost

@@ -146,13 +146,14 @@ class Cluster:
 class Node:
     """One `orc server`. It keeps its ports and its data when it restarts."""
 
-    def __init__(self, cluster: Cluster, number: int) -> None:
+    def __init__(self, cluster: Cluster, number: int, host: str = "127.0.0.1") -> None:
         self.cluster = cluster
+        self.host = host
         self.number = number
         self.name = f"node-{number}"
         self.port = free_port()
         self.peer_port = free_port()
-        self.url = f"{'https' if cluster.access else 'http'}://127.0.0.1:{self.port}"
+        self.url = f"{'https' if cluster.access else 'http'}://{host}:{self.port}"
         self.data = cluster.folder / self.name
         self.log = cluster.folder / f"{self.name}.log"
         self._processes = cluster.processes
@@ -208,11 +209,11 @@ class Node:
     ) -> "Answer | None":
         """Sends one request, as an administrator if access is on. Returns `None` if the node does not answer."""
         sent = {"Content-Type": "application/json", **(headers or {})}
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE)
+        connection = http.client.HTTPConnection(self.host, self.port, timeout=PATIENCE)
         if self.cluster.admin_token:
             sent["Authorization"] = f"Bearer {self.cluster.admin_token}"
             context = ssl.create_default_context(cafile=self.cluster.ca)
-            connection = http.client.HTTPSConnection("127.0.0.1", self.port, timeout=PATIENCE, context=context)
+            connection = http.client.HTTPSConnection(self.host, self.port, timeout=PATIENCE, context=context)
         try:
             connection.request(method, target, None if body is None else json.dumps(body), sent)
             response = connection.getresponse()
@@ -223,10 +224,10 @@ class Node:
             connection.close()
 
     def _command(self) -> list[str]:
-        cluster = self.cluster
+        cluster, first = self.cluster, self.cluster.nodes[0]
         command = [str(cluster.binary), "server", f"--node-id={self.number}", f"--data-dir={self.data}"]
-        command += [f"--listen=127.0.0.1:{self.port}", f"--peer-listen=127.0.0.1:{self.peer_port}"]
-        command.append("--bootstrap" if self.number == 1 else f"--join=127.0.0.1:{cluster.nodes[0].peer_port}")
+        command += [f"--listen={self.host}:{self.port}", f"--peer-listen={self.host}:{self.peer_port}"]
+        command.append("--bootstrap" if self.number == 1 else f"--join={first.host}:{first.peer_port}")
         if cluster.access:
             command.append("--access=on")
         if cluster.key:
