@@ -142,6 +142,9 @@ pub struct ComponentLoad {
     /// Present if its WebSocket session names no `process`, as with the workers and libraries up to release 0.3.0.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub older_protocol: bool,
+    /// The runs that keep a group or an environment until this worker reports, or until a person releases them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub blocked_runs: Vec<String>,
 }
 
 /// The body of `POST /components/{id}/drain`.

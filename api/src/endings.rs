@@ -1,4 +1,4 @@
-//! What a worker says about the end of an attempt, beside its result.
+//! What a worker says about the end of an attempt and about its clock.
 
 use serde::{Deserialize, Serialize};
 
@@ -65,4 +65,20 @@ pub enum Unfit {
     Halfway,
     /// The folder of the task's workspace is gone.
     FolderLost,
+}
+
+/// The optional parameter of an attempt's heartbeat.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct AttemptClock {
+    /// The time that the attempt has left by its worker's clock, which stops while a transfer waits for the cluster. The
+    /// cluster then waits at least as long for the result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_left: Option<crate::Millis>,
+}
+
+impl crate::AddedQuery for AttemptClock {
+    const NAMES: &'static [&'static str] = &["timeLeft"];
 }

@@ -50,8 +50,8 @@ pub use crate::model::artifact::{
     ArtifactKind, ArtifactLimits, ArtifactPlace, ArtifactRejection, ArtifactUpload, CacheUse,
 };
 pub use crate::model::attempt::{
-    Absence, AttemptEnd, AttemptEvent, AttemptResult, FailureReport, Interruption, Interruptions, NoVerdict,
-    OpenSession, Reassign, Unfit, Wait,
+    Absence, AttemptEnd, AttemptEvent, AttemptResult, FailureReport, FormerProcess, Interruption,
+    Interruptions, NoVerdict, OpenSession, Reassign, Unfit, Wait,
 };
 pub use crate::model::audit::{
     AccessEvent, AccessFact, AuditSeries, Author, Note, Refusals, RefusedCalls, Subject,

@@ -18,7 +18,7 @@ use crate::workspaces::space::{Level, Space};
 use crate::{ContainerEngine, Workdir, Workspaces};
 
 /// The step's own work has not begun, or its job can start again without a loss.
-const WORKER_UNFIT: &str = "WORKER_UNFIT";
+pub(crate) const WORKER_UNFIT: &str = "WORKER_UNFIT";
 pub(crate) const DISK_FULL: &str = "DISK_FULL";
 pub(crate) const MODEL_BUSY: &str = "MODEL_BUSY";
 const CONTAINER_STOPPED: &str = "the step's container was stopped from outside";
@@ -153,6 +153,7 @@ impl Guarded {
             return self.inner.run(ctx, payload);
         };
         async move {
+            let _record = workspaces.record_attempt(&ctx);
             let (space, began, room) = (workspaces.space(), Instant::now(), workspaces.room());
             if let Some(notice) = ctx.setup().and_then(|setup| setup.workspace.as_ref()?.notice.as_ref()) {
                 ctx.log_to(&LogStream::System, notice.clone());

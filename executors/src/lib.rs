@@ -6,6 +6,7 @@ mod agent;
 mod change;
 mod checkout;
 mod checkpoint;
+mod cluster_outage;
 mod container;
 mod credentials;
 mod cut;

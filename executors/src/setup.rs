@@ -218,9 +218,23 @@ impl Prepared<'_> {
     async fn check_out(&self, checkout: &Checkout) -> Result<Sources, TaskError> {
         let private = self.dir.workspace.as_ref().map(|workspace| workspace.private.as_path());
         let is_isolated = self.setup.confined || self.setup.must_be_isolated;
-        let work = Box::pin(checkout.ensure(self.ctx, &self.dir.root, private, is_isolated));
-        let mut list =
-            self.unless_cancelled(work).await?.map_err(|error| crate::faults::of_checkout(&error))?;
+        let mut list = loop {
+            let work = Box::pin(checkout.ensure(self.ctx, &self.dir.root, private, is_isolated));
+            let work = async {
+                self.unless_cancelled(work).await?.map_err(|error| crate::faults::of_checkout(&error))
+            };
+            match crate::cluster_outage::unless_broken(self.ctx, work).await {
+                Some(list) => break list?,
+                // Only a workspace has a draft, which lets its checkout begin again.
+                None if private.is_some() => {}
+                None => {
+                    return Err(TaskError::new(
+                        crate::faults::WORKER_UNFIT,
+                        "the connection broke during the checkout",
+                    ));
+                }
+            }
+        };
         if self.setup.cache.is_empty() {
             return Ok(Sources::default());
         }

@@ -7,6 +7,7 @@ use orc_client::wire::{LogStream, codes};
 use orc_client::{TaskCtx, TaskError};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::cluster_outage::unless_broken;
 use crate::setup::{FILES_FAILED, transfer_failed, unless_cancelled};
 
 const OUTAGE_MAX: Duration = Duration::from_secs(30 * 60);
@@ -25,6 +26,21 @@ pub(crate) enum Work {
 }
 
 pub(crate) async fn wait_out<T, F>(
+    ctx: &TaskCtx,
+    work: Work,
+    mut transfer: impl FnMut() -> F,
+) -> Result<T, TaskError>
+where
+    F: Future<Output = Result<T, TaskError>>,
+{
+    loop {
+        if let Some(ended) = unless_broken(ctx, Box::pin(wait_for_store(ctx, work, &mut transfer))).await {
+            return ended;
+        }
+    }
+}
+
+async fn wait_for_store<T, F>(
     ctx: &TaskCtx,
     work: Work,
     mut transfer: impl FnMut() -> F,

@@ -4,6 +4,7 @@
 //! root as a disk. A workspace is the folder `BASE/ROOT/ID/work`, and its attempts lock `BASE/ROOT/ID`.
 //! If it has caches, `stable_paths` keeps its folder `work` in another place.
 
+mod attempts;
 pub(crate) mod copies;
 pub(crate) mod packages;
 pub(crate) mod space;
@@ -141,6 +142,10 @@ impl Workspaces {
         spawn_blocking(measure).await.unwrap_or(true)
     }
 
+    pub(crate) fn record_attempt(&self, ctx: &TaskCtx) -> attempts::Record {
+        attempts::Record::new(&self.0.root.path, ctx)
+    }
+
     pub(crate) fn disk_id(&self) -> &str {
         &self.0.root.disk.id
     }
@@ -255,6 +260,7 @@ impl Claim {
         })?;
         let lock = File::open(&root.path)?;
         lock.try_lock()?;
+        attempts::end_left(&root.path);
         Ok(Self {
             copies: Copies::in_base(&base),
             base,
@@ -347,7 +353,7 @@ impl Root {
     }
 
     fn is_empty(&self) -> bool {
-        folder_names(&self.path).next().is_none()
+        folder_names(&self.path).chain(attempts::left_in(&self.path)).next().is_none()
     }
 
     /// An operator may delete the root while its worker runs.

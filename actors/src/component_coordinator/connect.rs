@@ -151,6 +151,13 @@ impl SessionRegistry {
                 return Err(Unavailable::Overloaded { retry_after: Duration::from_secs(1) }.into());
             };
             let handle = self.open(component.clone(), Kind::Stream, process.clone(), orders_max).await?;
+            if let Some(previous) = resumes
+                && self.is_replaced(&component, previous, process.as_ref()).await?
+                && !self.may_return(&component, &held).await?
+            {
+                self.dismiss(&handle.link.session, Goodbye::Superseded);
+                return Ok(handle);
+            }
             held.iter().for_each(|attempt| handle.record_delivery(attempt));
             handle.link.session.claimed.lock().clone_from(&held);
             self.decided(register).await?;
@@ -171,6 +178,45 @@ impl SessionRegistry {
             self.connect_session(handle, held).await
         };
         timeout(CONNECT_WITHIN, connected).await.map_err(|_| Unavailable::Unknown)?
+    }
+
+    /// Whether another process has taken the id since this one had the session `previous`, and is still connected.
+    async fn is_replaced(
+        &self,
+        component: &ComponentId,
+        previous: SessionId,
+        process: Option<&Text>,
+    ) -> Result<bool, ConnectError> {
+        let has_other = || {
+            let row = self.state.component(component).filter(|row| row.live_session().is_some());
+            row.is_some_and(|row| {
+                row.process.as_ref().zip(process).is_some_and(|(current, own)| current != own)
+            })
+        };
+        if !has_other() {
+            return Ok(false);
+        }
+        // This node's copy may lag. The command changes nothing unless `previous` is still the component's session.
+        let end =
+            Command::EndSession { component: component.clone(), session: previous, end: SessionEnd::Lost };
+        self.state.wait_applied(self.decided(end).await?).await?;
+        Ok(has_other())
+    }
+
+    /// A replaced process returns only with an attempt that the cluster waits for. It must try again while its
+    /// replacement is at work, because that one will be told to exit.
+    async fn may_return(&self, component: &ComponentId, held: &[HeldAttempt]) -> Result<bool, Unavailable> {
+        let is_former = |attempt: &HeldAttempt| {
+            self.state.task(&attempt.task).is_some_and(|task| task.former_process().is_some())
+        };
+        let assigned = self.assigned_to(component).await?;
+        if !assigned.iter().any(|attempt| held.contains(attempt) && is_former(attempt)) {
+            return Ok(false);
+        }
+        match assigned.iter().all(is_former) {
+            true => Ok(true),
+            false => Err(Unavailable::Overloaded { retry_after: Duration::from_secs(5) }),
+        }
     }
 
     /// Ends the session `previous` and returns its attempts, unless the component has had another session since.

@@ -260,6 +260,7 @@ impl SessionRegistry {
         // previous session, so they are delivered again with the same tokens.
         let mut held = self.assigned_to(component).await?;
         held.retain(|attempt| match self.state.task(&attempt.task) {
+            Some(task) if task.former_process().is_some() => false,
             // After an absence, the poll may come from a new process, which must not repeat exclusive work.
             Some(task) if task.absence.as_ref().is_some_and(|absence| absence.is_exclusive) => {
                 handle.record_delivery(attempt);

@@ -158,7 +158,11 @@ impl SessionRegistry {
     fn deliver(self: &Arc<Self>, component: &ComponentId, id: TaskId, token: Token) {
         let Some(session) = self.session_of(component) else { return };
         let Some(task) = self.state.task(&id) else { return };
-        if task.is_current(token) && !task.is_stopping() && session.record_delivery(id, token) {
+        if task.is_current(token)
+            && !task.is_stopping()
+            && task.former_process().is_none()
+            && session.record_delivery(id, token)
+        {
             tracing::debug!(task = %id, token = token.0, %component, "delivered");
             self.send_order(&session, Order::Task(Delivery { task, token }));
         }
@@ -166,7 +170,9 @@ impl SessionRegistry {
 
     fn cancel(self: &Arc<Self>, component: &ComponentId, task: TaskId, token: Token, reason: &Text) {
         let Some(session) = self.session_of(component) else { return };
-        if session.record_cancel(task, token) {
+        // A process that does not have the attempt would report it as cancelled.
+        let is_elsewhere = self.state.task(&task).is_some_and(|task| task.former_process().is_some());
+        if !is_elsewhere && session.record_cancel(task, token) {
             tracing::debug!(%task, token = token.0, %component, "cancel delivered");
             self.send_order(&session, Order::Cancel(Cancel { task, token, reason: reason.clone() }));
         }

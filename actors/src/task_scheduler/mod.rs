@@ -67,17 +67,28 @@ impl Clock {
         let (mut leadership, mut is_new) = (self.state.leadership(), true);
         let (mut renewals_left, mut renewed_at) = (0, Instant::now());
         let mut looped_at = Instant::now();
+        // After a restart, the latest entry is the last sign of a leader.
+        let mut leaderless_since = self.state.archive().inspect(|state| state.meta.now).await.ok();
         loop {
             if !*is_leader.borrow_and_update() {
                 is_new = true;
-                if is_leader.changed().await.is_err() {
-                    return;
+                match leadership.borrow_and_update().leader {
+                    None => leaderless_since = leaderless_since.or(Some(self.state.now())),
+                    Some(leader) if leader != self.state.node() => leaderless_since = None,
+                    Some(_) => {}
                 }
+                tokio::select! {
+                    changed = is_leader.changed() => if changed.is_err() { return },
+                    changed = leadership.changed() => if changed.is_err() { return },
+                }
+                looped_at = Instant::now();
                 continue;
             }
             // A leader that was frozen, or could commit nothing, has heard no worker either.
             let pause = std::mem::replace(&mut looped_at, Instant::now()).elapsed();
             is_new |= leadership.borrow_and_update().has_changed() || pause > STALL_MIN;
+            let outage = leaderless_since.take().map_or(pause, |since| self.state.now().since(since));
+            self.end_outage(outage).await;
             if is_new {
                 let sessions = self.state.components().iter().filter(|row| row.session.is_some()).count();
                 renewals_left = 1 + RENEWALS_MAX.min(sessions / SESSIONS_PER_RENEWAL);
@@ -103,6 +114,14 @@ impl Clock {
                 changed = is_leader.changed() => if changed.is_err() { return },
                 () = tokio::time::sleep(sleep) => {}
             }
+        }
+    }
+
+    /// Gives runs and blocks their time back, unless the outage was as short as an election.
+    async fn end_outage(&self, length: Duration) {
+        let is_long = length > self.state.config().disconnect_grace.max(STALL_MIN);
+        if is_long && self.state.rules() >= Rules::V7 && self.state.next_due().borrow().is_some() {
+            self.proposer.decide_as_leader(Command::EndOutage { length }).await;
         }
     }
 

@@ -205,6 +205,21 @@ async fn a_late_connect_request_of_the_same_process_does_not_tell_it_to_exit() {
     assert_eq!(next(&mut current).await, Some(Order::Bye(Goodbye::Shutdown)));
     let _successor = connect(1, "two").await;
     assert_eq!(next(&mut late).await, Some(Order::Bye(Goodbye::Superseded)));
+
+    // The first process was cut off and missed that goodbye. It must not evict its replacement.
+    let register = Command::RegisterComponent(Box::new(component("ann", 4)));
+    let (resumes, process) = (Some(late.link().id()), Some("one".into()));
+    let request = Connect {
+        component: component_id("ann"),
+        register,
+        held: Vec::new(),
+        resumes,
+        process,
+        orders_max: 64,
+    };
+    let mut returned = cluster.node(2).coordinator.connect_with(request).await.expect("the node answers");
+    assert_eq!(next(&mut returned).await, Some(Order::Bye(Goodbye::Superseded)));
+    assert_eq!(cluster.world.read(|state| ann(state).process.clone()), Some("two".into()));
     cluster.shutdown().await;
 }
 

@@ -1,4 +1,4 @@
-//! Names the connected workers that cannot take jobs, or that an upgrade has left out.
+//! Names the workers that block a run, that cannot take jobs, or that an upgrade has left out.
 
 use orc_client::{
     Client, Error,
@@ -10,7 +10,18 @@ use super::checks::{Finding, Severity};
 pub(super) async fn check(client: &Client) -> Result<Vec<Finding>, Error> {
     let query =
         ComponentsQuery { status: Some("connected,draining".to_owned()), ..ComponentsQuery::default() };
-    Ok(client.components().reports(&query).await?.items.iter().filter_map(finding).collect())
+    let connected = client.components().reports(&query).await?.items;
+    let all = client.components().reports(&ComponentsQuery::default()).await?.items;
+    Ok(all.iter().flat_map(blocked_runs).chain(connected.iter().filter_map(finding)).collect())
+}
+
+fn blocked_runs(worker: &ComponentReport) -> impl Iterator<Item = Finding> {
+    worker.load.blocked_runs.iter().map(|run| Finding {
+        name: "workers",
+        status: Severity::Warning,
+        message: format!("{run} keeps its group or environment, because {} has not reported its step", worker.component.id),
+        fix: Some(format!("bring the worker back. If it is gone for good, check the step's target, and use `orc runs release {run}`")),
+    })
 }
 
 fn finding(ComponentReport { component: worker, load, .. }: &ComponentReport) -> Option<Finding> {

@@ -14,6 +14,7 @@ mod logs;
 mod messages;
 mod outage;
 mod questions;
+mod reach;
 mod running;
 mod runtime;
 mod session;
@@ -61,7 +62,7 @@ pub enum WorkerError {
     #[error("the node refuses the session: {0}")]
     Refused(Box<Problem>),
     /// The drain timeout expired before all attempts had finished and all results had been accepted.
-    #[error("{held} attempts were not done when the drain time was over")]
+    #[error("{held} attempts were not done or not reported when the drain time was over")]
     DrainTimeout {
         /// The number of unfinished attempts.
         held: usize,

@@ -429,6 +429,16 @@ pub enum Command {
     ReleaseRun {
         run: RunId,
     },
+    /// The attempt's clock has stopped while its worker could not reach the cluster.
+    ExtendAttempt {
+        task: TaskId,
+        token: Token,
+        time_left: Duration,
+    },
+    /// A new leader says how long the cluster had none.
+    EndOutage {
+        length: Duration,
+    },
 }
 
 const SCHEDULING: Feature = Feature { rules_min: Rules::V3, name: "a rate limit or fairness key" };
@@ -451,7 +461,10 @@ impl Command {
             Command::ReleaseRun { run } => {
                 Operation::ReleaseRun.on_run(*run).since(Rules::V7, "releasing a run")
             }
-            Command::EndAttempt(_) => unaudited().since(Rules::V7, "this report"),
+            Command::EndAttempt(_) | Command::ExtendAttempt { .. } => {
+                unaudited().since(Rules::V7, "this report")
+            }
+            Command::EndOutage { .. } => unaudited().since(Rules::V7, "the end of an outage"),
             Command::OpenSession(_) => unaudited().since(Rules::V7, "this session"),
             Command::PlayStep { run, .. } => {
                 Operation::PlayStep.on_run(*run).since(Rules::V3, "a manual step")

@@ -5,7 +5,8 @@
 //!
 //! - A worker never stops an attempt because its connection broke. It stops one at its deadline, or on request.
 //! - It keeps each result until a node has answered, and names its attempts whenever it connects.
-//! - Its attempts end with its process. One process at a time has a component's id, or a disk.
+//! - Its attempts end with its process. One process at a time has a disk. An id proves nothing: a replacement may take
+//!   it while the first machine is only cut off.
 //!
 //! # States of a running attempt
 //!
@@ -13,12 +14,13 @@
 //! |---|---|---|
 //! | at work | it is assigned, or its worker returns | run |
 //! | in grace | the session is lost | wait for the end of `disconnectGrace` |
-//! | absent | the grace ends, or an exclusive attempt has not reported after a request to stop | do not run |
+//! | absent | the grace ends. Also if it is exclusive, and ignores a request to stop or its worker is replaced | do not run |
 //!
 //! An absent attempt keeps its token, so its worker can still return and report. It is lost in these cases:
 //!
-//! - **Its end is certain.** Its worker connects without it, or a new worker has its disk.
+//! - **Its end is certain.** A new process has its disk.
 //! - **A person releases it**, or removes its worker.
+//! - **It is not exclusive, and a new process has its worker's id.**
 //! - **It is repeatable, and another worker is free.** Until then, losing it would gain nothing.
 //! - **Its time is up.** An attempt with effects inside a group or an environment has no such time.
 //!
@@ -35,10 +37,12 @@ use alloc::{format, vec, vec::Vec};
 use core::time::Duration;
 
 use crate::{
-    Absence, AttemptEvent, Component, ComponentId, Event, Failure, HeldAttempt, Interruption, Reassign,
-    Rejection, RuleChange, Run, RunId, SchedulingEvent, State, Task, Timestamp, Workspace,
+    Absence, AttemptEvent, Component, ComponentId, Event, Failure, FormerProcess, HeldAttempt, Interruption,
+    Parent, Reassign, Rejection, Role, RuleChange, Run, RunId, SchedulingEvent, State, StepIx, Task,
+    Timestamp, Work, Workspace,
     decide::{Decided, assign, job, no_verdict, run::live, task},
-    model::component::DISK_LABEL,
+    model::{component::DISK_LABEL, run::CLOCK_STOPPED},
+    state::indexes::Due,
 };
 
 /// An absent attempt waits at least this many times as long as a lost session does.
@@ -64,6 +68,10 @@ fn has_successor(state: &State, worker: &Component) -> bool {
 }
 
 fn mark(state: &State, task: &Task) -> Event {
+    AttemptEvent::Absent { task: task.id, absence: absence_of(state, task) }.into()
+}
+
+fn absence_of(state: &State, task: &Task) -> Absence {
     let (since, is_exclusive) = (state.meta.now, state.is_exclusive(task));
     let patience = since + state.config().disconnect_grace.saturating_mul(PATIENCE_FACTOR);
     // By then, a living worker has stopped the attempt itself.
@@ -75,7 +83,25 @@ fn mark(state: &State, task: &Task) -> Event {
         Reassign::Never => task.total_deadline().into_iter().chain([patience]).min(),
         Reassign::From(_) | Reassign::Now => limits_around(state, task).chain([latest]).min(),
     };
-    AttemptEvent::Absent { task: task.id, absence: Absence { since, until, reassign, is_exclusive } }.into()
+    Absence { since, until, reassign, is_exclusive, former: None }
+}
+
+/// Another process takes the id of `worker` without proof that the current one has ended. The exclusive attempts that are
+/// not in `held` stay with the current one.
+pub(super) fn before_replacement(state: &State, worker: &Component, held: &[HeldAttempt]) -> Vec<Event> {
+    let former = FormerProcess { name: worker.process.clone(), disk: worker.labels.get(DISK_LABEL).cloned() };
+    let stays =
+        |task: &&Task| task.former_process().is_none() && !task.is_among(held) && state.is_exclusive(task);
+    let staying = state
+        .attempts_on(&worker.id)
+        .filter(|_| state.has(RuleChange::AbsentWorkersAreAwaited))
+        .filter(stays);
+    let marks = staying.map(|task| {
+        let absence = task.absence.as_deref().cloned().unwrap_or_else(|| absence_of(state, task));
+        AttemptEvent::Absent { task: task.id, absence: Absence { former: Some(former.clone()), ..absence } }
+            .into()
+    });
+    marks.collect()
 }
 
 fn reassignment(state: &State, task: &Task) -> Reassign {
@@ -129,6 +155,53 @@ pub(super) fn due(state: &State, task: &Task) -> Option<Vec<Event>> {
     (is_unreported && state.is_exclusive(task)).then(|| vec![mark(state, task)])
 }
 
+/// Postpones the time limit of a run or of a step while the end of an exclusive attempt inside is not known. The limit
+/// could not end that attempt, and would only turn its result into a timeout.
+pub(super) fn postpone_run(state: &State, id: RunId, step: Option<StepIx>) -> Option<Event> {
+    let run = state.runs.get(&id).filter(|_| state.has(RuleChange::AbsentWorkersAreAwaited))?;
+    if step.is_some_and(|step| !has_runs_inside(run, step)) {
+        return None;
+    }
+    let is_inside = |inner: &Run| match (step, inner.parent.as_deref()) {
+        (None, _) => inner.id == id,
+        (
+            Some(step),
+            Some(Parent {
+                run,
+                role: Role::Item { step: own, .. } | Role::Step(own) | Role::Round { step: own, .. },
+                ..
+            }),
+        ) => (*run, *own) == (id, step),
+        (Some(_), _) => false,
+    };
+    let is_cut_off =
+        |worker: &&ComponentId| state.components.get(worker).is_some_and(|row| row.live_session().is_none());
+    let in_grace = state.running().keys().filter(is_cut_off).flat_map(|worker| state.attempts_on(worker));
+    let mut unknown = state.absent_attempts().chain(in_grace);
+    let task = unknown.find(|task| {
+        task.cancel.is_none() && state.runs_around(task).any(is_inside) && state.is_exclusive(task)
+    })?;
+    // The pause doubles, so that a wait of days causes few events.
+    let waited = task.absence.as_ref().map_or(Duration::ZERO, |absence| state.meta.now.since(absence.since));
+    let until = state.meta.now + waited.max(state.config().disconnect_grace * 2).max(Duration::from_secs(1));
+    Some(AttemptEvent::RunPostponed { run: id, step, until }.into())
+}
+
+fn has_runs_inside(run: &Run, step: StepIx) -> bool {
+    matches!(
+        run.steps[usize::from(step)].work.as_deref(),
+        Some(Work::Block(_) | Work::Child(_) | Work::ForEach(_))
+    )
+}
+
+/// The worker has stopped the attempt's clock while it could not reach the cluster, and has `time_left` on it.
+pub(super) fn extend(state: &State, task: &Task, time_left: Duration) -> Vec<Event> {
+    let until = state.meta.now + time_left.min(task.timeout) + state.config().disconnect_grace;
+    let until = task.total_deadline().map_or(until, |total| total.min(until));
+    let is_later = task.due_at().is_some_and(|due| due < until) && !task.is_stopping();
+    Vec::from_iter(is_later.then(|| AttemptEvent::Postponed { task: task.id, until }.into()))
+}
+
 /// Follows a new session. Its worker keeps the attempts in `held`, and gets time to report them.
 pub(super) fn after_connect(state: &State, id: &ComponentId, held: &[HeldAttempt]) -> Vec<Event> {
     let Some(worker) = state.components.get(id).filter(|_| state.has(RuleChange::AbsentWorkersAreAwaited))
@@ -136,6 +209,12 @@ pub(super) fn after_connect(state: &State, id: &ComponentId, held: &[HeldAttempt
         return Vec::new();
     };
     let kept = state.attempts_on(id).filter(|task| task.is_among(held)).filter_map(|task| {
+        let is_past = task.assignment.as_ref().is_some_and(|own| own.deadline <= state.meta.now);
+        // A worker that names its process has stopped an attempt itself if that was necessary.
+        if worker.process.is_some() && is_past && task.overdue.is_some() && task.cancel.is_none() {
+            let until = state.meta.now + state.config().disconnect_grace;
+            return Some(AttemptEvent::Extended { task: task.id, until }.into());
+        }
         let to_stop = if task.is_stopping() { task::stop_grace(state, task) } else { Duration::ZERO };
         let until = state.meta.now + state.config().disconnect_grace.max(to_stop);
         match task.absence {
@@ -144,10 +223,12 @@ pub(super) fn after_connect(state: &State, id: &ComponentId, held: &[HeldAttempt
         }
     });
     let disk = worker.labels.get(DISK_LABEL);
-    let is_replaced = |other: &Component| other.session.is_none() && other.labels.get(DISK_LABEL) == disk;
-    let absent = state.indexes.absent_on.keys().filter(|_| disk.is_some());
-    let replaced = absent.filter(|other| state.components.get(other).is_some_and(is_replaced));
-    let ended = replaced.flat_map(|other| state.attempts_on(other));
+    let is_gone = |other: &Component| other.session.is_none() && other.labels.get(DISK_LABEL) == disk;
+    let had_this_disk = |task: &&Task| match task.former_process() {
+        Some(former) => former.disk.as_ref() == disk && !task.is_among(held),
+        None => task.assignment.iter().any(|own| state.components.get(&own.component).is_some_and(is_gone)),
+    };
+    let ended = state.absent_attempts().take_while(|_| disk.is_some()).filter(had_this_disk);
     kept.chain(ended.flat_map(|task| lose(state, task, Interruption::WorkerLost))).collect()
 }
 
@@ -189,7 +270,13 @@ pub(super) fn release(state: &State, id: RunId) -> Decided {
     }
 }
 
-/// Marks the attempts of a component as lost, except for those in `held`.
+/// After a restore, a returning worker must not continue an attempt of the old cluster, or be sent it again.
+pub(super) fn lose_absent(state: &State) -> Vec<Event> {
+    state.absent_attempts().flat_map(|task| lose(state, task, Interruption::WorkerLeft)).collect()
+}
+
+/// Marks the attempts of a component as lost, except for those in `held`. The attempts of a former process are lost only
+/// with the component itself.
 pub(super) fn lose_all(
     state: &State,
     id: &ComponentId,
@@ -198,7 +285,9 @@ pub(super) fn lose_all(
 ) -> Vec<Event> {
     state
         .attempts_on(id)
-        .filter(|task| !task.is_among(held))
+        .filter(|task| {
+            !task.is_among(held) && (task.former_process().is_none() || !state.components.contains(id))
+        })
         .flat_map(|task| lose(state, task, cause))
         .collect()
 }
@@ -225,6 +314,24 @@ impl State {
         task.repeated_step().is_none()
             && self.has_effects(task)
             && (self.is_in_group(task) || !job::allows_repeat(self, task))
+    }
+
+    /// The time limits that stop the work inside a run or a step when they expire.
+    pub(crate) fn limits_of_runs(&self) -> impl Iterator<Item = (Timestamp, Due)> {
+        self.indexes.deadlines().filter_map(|(at, due)| match due {
+            Due::Run(_) => Some((*at, due.clone())),
+            Due::Step(run, step) => {
+                let run = self.runs.get(run).filter(|run| has_runs_inside(run, *step))?;
+                match run.steps[usize::from(*step)].work.as_deref() {
+                    // A block also wakes for its next round.
+                    Some(Work::Block(block)) => {
+                        Some((block.deadline.filter(|at| *at < CLOCK_STOPPED)?, due.clone()))
+                    }
+                    _ => Some((*at, due.clone())),
+                }
+            }
+            _ => None,
+        })
     }
 
     fn is_in_group(&self, task: &Task) -> bool {

@@ -112,6 +112,7 @@ fn acting_component<'a>(state: &'a State, command: &'a Command) -> Option<&'a Co
         Command::CompleteTask { task, token, .. }
         | Command::CompleteTaskWithVars { task, token, .. }
         | Command::FailTask { task, token, .. }
+        | Command::ExtendAttempt { task, token, .. }
         | Command::FailTaskWithOutput { task, token, .. } => assignee(task, token),
         Command::EndAttempt(end) => assignee(&end.task, &end.token),
         Command::AskQuestion(ask) => assignee(&ask.task, &ask.token),

@@ -4,13 +4,13 @@ use alloc::{boxed::Box, vec, vec::Vec};
 use core::time::Duration;
 
 use crate::{
-    AttemptEvent, OpenSession, Workspace,
+    AttemptEvent, OpenSession, Task, Workspace,
     command::{rejection::Rejection, request::RegisterComponent},
     decide::{Decided, absence, assign, caller, health, task},
     event::Event,
     model::{
         access::USER_LABEL,
-        component::{Component, HeldAttempt, Session, SessionEnd},
+        component::{Component, DISK_LABEL, HeldAttempt, Session, SessionEnd},
         ids::{ComponentId, NodeId, SessionId},
         job::UNFIT_LABEL,
     },
@@ -34,7 +34,13 @@ pub(super) fn register(state: &State, info: &RegisterComponent) -> Decided {
     if state.components.get(&info.id).is_some_and(same) {
         return Ok(Vec::new());
     }
-    Ok(vec![Event::ComponentRegistered(Box::new(RegisterComponent { slots, ..info.clone() }))])
+    let moved = state
+        .components
+        .get(&info.id)
+        .filter(|known| known.labels.get(DISK_LABEL) != info.labels.get(DISK_LABEL));
+    let mut events = moved.map_or_else(Vec::new, |known| absence::before_replacement(state, known, &[]));
+    events.push(Event::ComponentRegistered(Box::new(RegisterComponent { slots, ..info.clone() })));
+    Ok(events)
 }
 
 fn known<'a>(state: &'a State, id: &ComponentId) -> Result<&'a Component, Rejection> {
@@ -62,10 +68,17 @@ pub(super) fn open_session(state: &State, open: &OpenSession) -> Decided {
         || (open.resumes.is_some() && open.resumes == latest);
     let (mut events, mut held) = (Vec::new(), open.held.clone());
     // The process would name an attempt that it had received. The node sends the others again, with the same tokens.
-    for missed in state.attempts_on(id).filter(|task| is_same_process && !task.is_among(&open.held)) {
+    let is_own = |task: &Task| {
+        task.former_process()
+            .map_or(is_same_process, |former| former.name.is_some() && former.name == open.process)
+    };
+    for missed in state.attempts_on(id).filter(|task| is_own(task) && !task.is_among(&open.held)) {
         events
             .push(AttemptEvent::Resent { task: missed.id, deadline: assign::deadline(state, missed) }.into());
         held.extend(missed.held_attempt());
+    }
+    if !component.labels.contains_key(DISK_LABEL) {
+        events.extend(absence::before_replacement(state, component, &held));
     }
     let is_back =
         is_same_process || latest == Some(open.session) || (open.process.is_none() && !held.is_empty());
@@ -158,7 +171,7 @@ pub(super) fn end_all_sessions(state: &State) -> Vec<Event> {
             Event::ComponentDisconnected(component),
         ]
     });
-    ended.collect()
+    absence::lose_absent(state).into_iter().chain(ended).collect()
 }
 
 fn lost(state: &State, component: &Component, session: &Session) -> Event {

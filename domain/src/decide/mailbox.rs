@@ -18,8 +18,9 @@
 use alloc::{boxed::Box, vec, vec::Vec};
 
 use crate::{
-    CreateRun, Earlier, Event, Json, Limited, Rejection, Repeat, Role, Run, RunId, RunStatus, Signal,
-    SignalEvent, State, Step, StepIx, StepStatus, Text, Work,
+    CreateRun, Earlier, Event, Failure, Group, Json, Limited, Mailbox, OnConflict, Rejection, Repeat, Role,
+    RuleChange, Run, RunId, RunStatus, Signal, SignalEvent, State, Step, StepIx, StepOutcome, StepStatus,
+    Text, Work,
     decide::{Decided, begin::StepContext, lost_work, rivals, run, step},
     model::{child::child_id, run::Conclusion},
 };
@@ -55,8 +56,25 @@ pub(crate) fn deliver(state: &State, id: RunId) -> Vec<Event> {
     }
     let found = owner.waiting_signals().find_map(|signal| Some((taker(state, owner, &signal.name)?, signal)));
     let Some(((run, step), Signal { name, data, .. })) = found else { return Vec::new() };
+    if owner.mailbox.as_ref().is_some_and(|mailbox| mailbox.has_gap) {
+        let message = "a repeated wait needs a signal that the run no longer has, because its steps have taken more than \
+                       1,000 signals or 512 KiB since: start a new run, and send the signals again";
+        let failed = StepOutcome::Failed(Failure::new("SIGNAL_FORGOTTEN", message));
+        return vec![StepContext::new(state, run, step).ended(failed)];
+    }
     let taken = SignalEvent::Taken { owner: id, name, run: run.id, step };
     [vec![taken.into()], step::complete(state, run, step, data)].concat()
+}
+
+/// Postpones the `timeout` of a wait whose signal has arrived, but must wait for a rival in a paused run.
+pub(super) fn postpone_wait(state: &State, id: RunId, step: StepIx) -> Option<Event> {
+    let run = state.runs.get(&id).filter(|_| state.has(RuleChange::SignalsAreKept))?;
+    let Some(Work::Signal(name)) = run.steps[usize::from(step)].work.as_deref() else { return None };
+    let mut waiting = state.runs_within_workflow(run).flat_map(Run::waiting_signals);
+    let until = state.meta.now + core::time::Duration::from_secs(60);
+    waiting
+        .any(|signal| signal.name == *name)
+        .then(|| crate::AttemptEvent::RunPostponed { run: id, step: Some(step), until }.into())
 }
 
 /// The first step inside a run that can take a signal with this name now.
@@ -112,17 +130,28 @@ impl Heir {
         let Some(mailbox) = run.mailbox.as_deref().filter(|_| run.dedupe.is_some()) else {
             return Heir::None;
         };
+        let is_cancelled = run.cancelling.is_some() || run.status == RunStatus::Queued;
         if let [only] = mailbox.continuations[..]
-            && matches!(conclusion, Some(Conclusion::Success | Conclusion::Gated))
+            && conclusion.is_some()
+            && !is_cancelled
             && state.runs.contains(&only)
         {
             return Heir::Continuation(only);
         }
-        // A run that has taken nothing would start its successors for ever, and a cancellation must end the work.
-        let has_taken = mailbox.signals.iter().any(|signal| signal.taken_by.is_some());
-        let is_cancelled = run.cancelling.is_some() || run.status == RunStatus::Queued;
+        // Successors that take nothing would follow each other for ever, and a cancellation must end the work.
+        let has_progress =
+            !mailbox.is_successor || mailbox.signals.iter().any(|signal| signal.taken_by.is_some());
         let may_continue = conclusion.is_none() && !mailbox.continuations.is_empty();
-        if has_taken && !is_cancelled && !may_continue { Heir::NextOfKey } else { Heir::None }
+        // If the next run could not start, the signals stay where a retry finds them.
+        let has_next = || {
+            holder_of_key(state, run).is_some_and(|holder| holder != run.id)
+                || run::create(state, &CreateRun { dedupe: None, ..*successor(state, run) }).is_ok()
+        };
+        if has_progress && !is_cancelled && !may_continue && has_next() {
+            Heir::NextOfKey
+        } else {
+            Heir::None
+        }
     }
 
     fn gets(self, signal: &Signal) -> bool {
@@ -162,8 +191,10 @@ pub(crate) fn successor(state: &State, run: &Run) -> Box<CreateRun> {
         priority: run.priority,
         origin: run.origin.clone(),
         earlier: Some(Earlier { run: run.id, how: Repeat::Detached }),
-        group: run.group.clone(),
+        // The run may still hold its group during its cleanup, and must neither be cancelled nor cause a refusal.
+        group: run.group.clone().map(|group| Group { on_conflict: OnConflict::Queue, ..group }),
         dedupe: run.dedupe.clone(),
+        mailbox: Some(Box::new(Mailbox { is_successor: true, ..Mailbox::default() })),
         masks: run.masks.clone(),
         lost_work: lost_work::of(state, run),
         ..CreateRun::new(child_id(state.meta.now, run.id, Role::Step(StepIx::MAX)), run.definition)

@@ -122,6 +122,13 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
             let report = FailureReport { failure, is_retryable, retry_after, output, no_verdict: None };
             Ok(task::fail(state, task::current(state, *task, *token)?, report))
         }
+        Command::ExtendAttempt { task, token, time_left } => {
+            Ok(absence::extend(state, task::current(state, *task, *token)?, *time_left))
+        }
+        Command::EndOutage { length } => {
+            let ended = crate::AttemptEvent::OutageEnded { length: *length };
+            Ok(Vec::from_iter(state.limits_of_runs().next().map(|_| ended.into())))
+        }
         Command::ReleaseRun { run } => absence::release(state, *run),
         Command::OpenSession(open) => component::open_session(state, open),
         Command::RegisterComponent(info) => component::register(state, info),
@@ -248,8 +255,13 @@ pub(crate) fn follow(state: &State, follow_up: &FollowUp) -> Vec<Event> {
 /// Handles the earliest expired deadline. Returns `None` if no deadline has expired.
 pub(crate) fn due(state: &State) -> Option<Vec<Event>> {
     Some(match state.indexes.first_due(state.meta.now)? {
-        Due::Run(run) => vec![Event::RunTimedOut { run }],
-        Due::Step(run, step) => step::due(state, run, step),
+        Due::Run(run) => vec![absence::postpone_run(state, run, None).unwrap_or(Event::RunTimedOut { run })],
+        Due::Step(run, step) => match absence::postpone_run(state, run, Some(step))
+            .or_else(|| mailbox::postpone_wait(state, run, step))
+        {
+            Some(postponed) => vec![postponed],
+            None => step::due(state, run, step),
+        },
         Due::Task(task) => task::due(state, task),
         Due::Component(component) => component::due(state, &component),
         Due::Scheduler(row) => scheduling::due(state, &row),

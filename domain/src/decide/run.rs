@@ -42,8 +42,13 @@ pub(super) fn create(state: &State, create: &CreateRun) -> Decided {
         return Err(Rejection::LimitExceeded { what: Limited::Runs, limit });
     }
     super::trust::check_origin(state, &create.origin)?;
-    if live_duplicate(state, create).is_some() {
-        return Ok(Vec::new());
+    if let Some(holder) = live_duplicate(state, create) {
+        return match create.mailbox {
+            None => Ok(Vec::new()),
+            Some(_) => Err(Rejection::Invalid(alloc::format!(
+                "the retry would take signals again, but {holder} has its `dedupe` key now: retry when that run has ended"
+            ))),
+        };
     }
     if let Some(WorkflowRef { name, version }) = &create.origin.workflow {
         workflow::may_start(state, name, *version)?;

@@ -195,7 +195,14 @@ pub(super) fn end_attempt(state: &State, end: &AttemptEnd) -> Decided {
     let is_past = task.assignment.as_ref().is_some_and(|own| own.deadline <= state.meta.now);
     match (end.was_in_time, &end.result) {
         (Some(true), _) if task.overdue.is_some() => task.to_mut().overdue = None,
-        (Some(false), AttemptResult::Completed { .. }) if is_past && !task.is_stopping() => {
+        // A worker that returns may answer a request to stop that `AttemptEvent::Extended` has since withdrawn.
+        (
+            Some(false),
+            AttemptResult::Completed { .. } | AttemptResult::Failed(FailureReport { no_verdict: None, .. }),
+        ) if is_past
+            && !task.is_stopping()
+            && (task.due_min.is_some() || matches!(end.result, AttemptResult::Completed { .. })) =>
+        {
             let overdue = Overdue { failure: took_too_long(&task), deadline: state.meta.now };
             task.to_mut().overdue = Some(Box::new(overdue));
         }

@@ -32,42 +32,51 @@ pub(super) fn changed(state: &mut State, event: &AttemptEvent) {
         AttemptEvent::WorkerAwaited { component, until } => {
             state.change_component(component, |row| row.idle_since = Some(*until));
         }
-        AttemptEvent::LimitsRenewed { until } => renew_limits(state, *until),
+        AttemptEvent::LimitsRenewed { until } => {
+            Vec::from_iter(state.indexes.due_before(*until).cloned())
+                .into_iter()
+                .for_each(|due| postpone(state, due, *until));
+        }
+        AttemptEvent::OutageEnded { length } => {
+            for (at, due) in Vec::from_iter(state.limits_of_runs()) {
+                postpone(state, due, at + *length);
+            }
+        }
+        AttemptEvent::Extended { task, until } => state.change_task(task, |task| {
+            (task.absence, task.overdue, task.due_min) = (None, None, Some(*until));
+        }),
+        AttemptEvent::RunPostponed { run, step, until } => {
+            postpone(state, step.map_or(Due::Run(*run), |step| Due::Step(*run, step)), *until);
+        }
     }
 }
 
-/// Postpones the deadlines that a worker or a client could have met with a leader. Delays and schedules keep their times.
-fn renew_limits(state: &mut State, until: Timestamp) {
-    for due in Vec::from_iter(state.indexes.due_before(until).cloned()) {
-        match due {
-            Due::Run(run) => state.change_run(run, |run| run.deadline = Some(until)),
-            Due::Task(task) => state.change_task(&task, |task| task.due_min = Some(until)),
-            Due::Key(name) => key::renew(state, &name, until),
-            Due::Step(run, place) => {
-                match state.runs.get(&run).and_then(|run| run.steps[usize::from(place)].work.as_deref()) {
-                    Some(Work::Block(_)) => flow::change_block(state, run, place, |block| {
-                        block.deadline = block.deadline.map(|deadline| deadline.max(until));
-                    }),
-                    Some(
-                        Work::Signal(_)
-                        | Work::Event(_)
-                        | Work::Message(_)
-                        | Work::Child(_)
-                        | Work::ForEach(_),
-                    ) => {
-                        state.change_step(run, place, |step| step.wakes_at = Some(until));
-                    }
-                    Some(Work::Approval(_)) | None => {}
+/// Postpones a deadline that a worker or a client could have met with a connection. Delays and schedules keep their times.
+fn postpone(state: &mut State, due: Due, until: Timestamp) {
+    match due {
+        Due::Run(run) => state.change_run(run, |run| run.deadline = Some(until)),
+        Due::Task(task) => state.change_task(&task, |task| task.due_min = Some(until)),
+        Due::Key(name) => key::renew(state, &name, until),
+        Due::Step(run, place) => {
+            match state.runs.get(&run).and_then(|run| run.steps[usize::from(place)].work.as_deref()) {
+                Some(Work::Block(_)) => flow::change_block(state, run, place, |block| {
+                    block.deadline = block.deadline.map(|deadline| deadline.max(until));
+                }),
+                Some(
+                    Work::Signal(_) | Work::Event(_) | Work::Message(_) | Work::Child(_) | Work::ForEach(_),
+                ) => {
+                    state.change_step(run, place, |step| step.wakes_at = Some(until));
                 }
+                Some(Work::Approval(_)) | None => {}
             }
-            Due::Component(_)
-            | Due::Schedule(_)
-            | Due::Message(_)
-            | Due::Debounce(_)
-            | Due::Scheduler(_)
-            | Due::Workspace(_)
-            | Due::Account(_) => {}
         }
+        Due::Component(_)
+        | Due::Schedule(_)
+        | Due::Message(_)
+        | Due::Debounce(_)
+        | Due::Scheduler(_)
+        | Due::Workspace(_)
+        | Due::Account(_) => {}
     }
 }
 

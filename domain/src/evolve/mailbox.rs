@@ -7,6 +7,7 @@ use crate::{
     StepIx, StepOutcome,
     decide::{begin::StepContext, join},
     evolve::following::{is_repeated, may_repeat_steps, path_of},
+    model::following::StepPath,
 };
 
 pub(super) fn changed(state: &mut State, event: &SignalEvent) {
@@ -92,10 +93,13 @@ fn give_back(state: &mut State, id: RunId, is_chosen: impl Fn(&(StepIx, u32)) ->
     let (_, prefix) = path_of(state, run);
     for owner in owners {
         state.change_run(owner, |owner| {
-            for signal in owner.mailbox_mut().signals.iter_mut().filter(|signal| signal.held_for.is_empty()) {
-                signal.taken_by.take_if(|path| {
-                    path.strip_prefix(&prefix[..]).and_then(<[_]>::first).is_some_and(&is_chosen)
-                });
+            let is_inside = |path: &StepPath| {
+                path.strip_prefix(&prefix[..]).and_then(<[_]>::first).is_some_and(&is_chosen)
+            };
+            let mailbox = owner.mailbox_mut();
+            mailbox.has_gap |= mailbox.forgotten.iter().any(is_inside);
+            for signal in mailbox.signals.iter_mut().filter(|signal| signal.held_for.is_empty()) {
+                signal.taken_by.take_if(|path| is_inside(path));
             }
         });
     }

@@ -111,7 +111,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
             task::cancel_requested(state, task, reason, *deadline)
         }
         Event::AttemptStopping { task, overdue } => {
-            state.change_task(task, |task| task.overdue = Some(overdue.clone()));
+            state.change_task(task, |task| (task.overdue, task.due_min) = (Some(overdue.clone()), None));
         }
         Event::TaskEnded { task, outcome } => task::ended(state, task, outcome),
         Event::ComponentRegistered(_)

@@ -86,7 +86,9 @@ pub(super) fn attempt_failed(
 }
 
 pub(super) fn cancel_requested(state: &mut State, id: &TaskId, reason: &Text, deadline: Timestamp) {
-    state.change_task(id, |task| task.cancel = Some(CancelRequest { reason: reason.clone(), deadline }));
+    state.change_task(id, |task| {
+        (task.cancel, task.due_min) = (Some(CancelRequest { reason: reason.clone(), deadline }), None)
+    });
 }
 
 /// Ends a standalone task and removes it from memory. The task of a step is removed when its step ends.

@@ -5,8 +5,8 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    ComponentId, Event, Failure, HeldAttempt, Json, NodeId, RunId, SessionId, Task, TaskId, Text, Timestamp,
-    Token, stored::layout,
+    ComponentId, Event, Failure, HeldAttempt, Json, NodeId, RunId, SessionId, StepIx, Task, TaskId, Text,
+    Timestamp, Token, stored::layout,
 };
 
 /// A worker's report of the end of an attempt.
@@ -133,11 +133,20 @@ pub struct Absence {
     pub reassign: Reassign,
     /// Whether other work must not overlap with the attempt, so that even a cancellation waits for its end.
     pub is_exclusive: bool,
+    /// The process that has the attempt, if another one has taken its component's id.
+    pub former: Option<FormerProcess>,
 }
 
 layout! {
     Absence;
-    fixed: since [until] reassign is_exclusive;
+    fixed: since [until] reassign is_exclusive former;
+}
+
+/// A process that was replaced, and may still be running.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FormerProcess {
+    pub name: Option<Text>,
+    pub disk: Option<Text>,
 }
 
 /// When another worker may take the task of an absent attempt. Add new variants only at the end.
@@ -166,6 +175,11 @@ impl Task {
     /// Whether the task may end the workers that run it. A worker runs one such task at a time.
     pub fn is_suspect(&self) -> bool {
         self.interruption_count(Interruption::WorkerLost) >= Self::LOST_WORKERS_OF_SUSPECT
+    }
+
+    /// Set if the component's current process does not have the attempt, and must get no order about it.
+    pub fn former_process(&self) -> Option<&FormerProcess> {
+        self.absence.as_ref()?.former.as_ref()
     }
 
     /// Whether the next free worker takes the task from its absent worker.
@@ -217,6 +231,12 @@ pub enum AttemptEvent {
     WorkerAwaited { component: ComponentId, until: Timestamp },
     /// The time limits that would expire earlier expire at this time, because the cluster had no leader.
     LimitsRenewed { until: Timestamp },
+    /// Like `Postponed`, but the attempt is also no longer overdue. Its worker's clock decides.
+    Extended { task: TaskId, until: Timestamp },
+    /// The time limit of a run, or of one of its steps, waits for an attempt whose end is not known, or for a stored signal.
+    RunPostponed { run: RunId, step: Option<StepIx>, until: Timestamp },
+    /// The cluster had no leader for this long, which does not count toward the `timeout` of runs and blocks.
+    OutageEnded { length: core::time::Duration },
 }
 
 impl AttemptEvent {
@@ -226,15 +246,21 @@ impl AttemptEvent {
             | AttemptEvent::Absent { task, .. }
             | AttemptEvent::Returned { task, .. }
             | AttemptEvent::Postponed { task, .. }
+            | AttemptEvent::Extended { task, .. }
             | AttemptEvent::Resent { task, .. } => Some(*task),
             AttemptEvent::ProcessStarted { .. }
             | AttemptEvent::WorkerAwaited { .. }
+            | AttemptEvent::RunPostponed { .. }
+            | AttemptEvent::OutageEnded { .. }
             | AttemptEvent::LimitsRenewed { .. } => None,
         }
     }
 
     pub(crate) fn run(&self) -> Option<RunId> {
-        Some(self.task()?.step()?.0)
+        match self {
+            AttemptEvent::RunPostponed { run, .. } => Some(*run),
+            _ => Some(self.task()?.step()?.0),
+        }
     }
 }
 

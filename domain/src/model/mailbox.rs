@@ -13,11 +13,17 @@ pub struct Mailbox {
     pub continuations: Vec<RunId>,
     /// The run's `dedupe` key belongs to its continuation.
     pub has_passed_key: bool,
+    /// The rules have started the run for the signals that its predecessor has left.
+    pub is_successor: bool,
+    /// For each wait whose taken signals were too many to keep, the path of the latest such signal.
+    pub forgotten: Vec<StepPath>,
+    /// A wait is repeated whose signal was forgotten. The later signals would reach the wrong waits.
+    pub has_gap: bool,
 }
 
 layout! {
     Mailbox;
-    fixed: signals continuations [has_passed_key];
+    fixed: signals continuations [has_passed_key] is_successor forgotten has_gap;
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,6 +72,11 @@ impl Mailbox {
             let leaves = !signal.is_waiting() && (count > Self::KEPT_MAX || bytes > Self::KEPT_BYTES_MAX);
             if leaves {
                 (count, bytes) = (count - 1, bytes - signal.data.as_str().len());
+                if let Some(path) = signal.taken_by.as_ref().filter(|_| signal.held_for.is_empty()) {
+                    let steps = |path: &StepPath| Vec::from_iter(path.iter().map(|(step, _)| *step));
+                    self.forgotten.retain(|known| steps(known) != steps(path));
+                    self.forgotten.push(path.clone());
+                }
             }
             !leaves
         });
@@ -85,7 +96,8 @@ impl Run {
     pub fn mailbox_for_retry(&self) -> Option<Box<Mailbox>> {
         let mut signals = Vec::from_iter(self.waiting_signals().take(self.signals.len()));
         signals.extend(self.mailbox.iter().flat_map(|all| &all.signals).cloned());
-        (!signals.is_empty()).then(|| Box::new(Mailbox { signals, ..Mailbox::default() }))
+        let forgotten = self.mailbox.as_ref().map(|all| all.forgotten.clone()).unwrap_or_default();
+        (!signals.is_empty()).then(|| Box::new(Mailbox { signals, forgotten, ..Mailbox::default() }))
     }
 
     /// Also moves the signals that arrived under older rules into the mailbox.

@@ -307,7 +307,7 @@ impl Run {
 
 /// Marks a stopped timeout clock. This offset is larger than any real deadline, and is stored as part of a
 /// run's `deadline`.
-const CLOCK_STOPPED: Timestamp = Timestamp(1 << 62);
+pub(crate) const CLOCK_STOPPED: Timestamp = Timestamp(1 << 62);
 
 /// The status of a run. It is stored, so add new variants only at the end. Under [`Rules::V0`](crate::Rules),
 /// `waiting` is never stored and is only computed for display. See [`Run::shown_status`].

@@ -8,11 +8,21 @@ const DAY: Duration = Duration::from_hours(24);
 
 /// Opens a session for a process that works in a folder. Both have the same name, unless `process` says otherwise.
 pub(super) fn open(cluster: &mut Cluster, name: &str, process: &str, disk: &str, held: Vec<HeldAttempt>) {
+    open_with(cluster, name, Some(process), [("orc.disk".into(), disk.into())].into(), held);
+}
+
+fn open_with(
+    cluster: &mut Cluster,
+    name: &str,
+    process: Option<&str>,
+    labels: Labels,
+    held: Vec<HeldAttempt>,
+) {
     let Command::RegisterComponent(mut info) = registration(name, 1) else { unreachable!() };
-    (info.labels, info.ttl) = ([("orc.disk".into(), disk.into())].into(), Some(60 * SECOND));
+    (info.labels, info.ttl) = (labels, Some(60 * SECOND));
     let (component, session) = (info.id.clone(), SessionId(Uuid::from_u128(cluster.rev.into())));
     cluster.ok(Command::RegisterComponent(info));
-    let process = Some(process.into());
+    let process = process.map(Text::from);
     cluster.ok(Command::OpenSession(Box::new(OpenSession {
         component,
         session,
@@ -123,6 +133,86 @@ fn a_certain_end_or_a_person_frees_the_group() {
 }
 
 #[test]
+fn a_replacement_with_the_same_id_does_not_prove_the_end_of_a_deployment() {
+    let connect = |cluster: &mut Cluster, process: &str, has_disk, held| match has_disk {
+        true => open(cluster, ANN, process, process, held),
+        false => open_with(cluster, ANN, Some(process), Labels::new(), held),
+    };
+    for (has_disk, is_noticed, returns) in
+        [(true, true, true), (true, false, false), (false, true, true), (false, false, false)]
+    {
+        let mut cluster = Cluster::new();
+        connect(&mut cluster, "old", has_disk, Vec::new());
+        hire(&mut cluster, BOB);
+        (1..=2).for_each(|run| start(&mut cluster, run, vec![work(true)], Some(OnConflict::Queue)));
+        let attempt = HeldAttempt { task: step_task(1, 0), token: cluster.token(step_task(1, 0)) };
+        if is_noticed {
+            cut_off(&mut cluster, ANN);
+        }
+        // The replacement also reconnects, which must not send it the attempt.
+        for _ in 0..2 {
+            connect(&mut cluster, "new", has_disk, Vec::new());
+            cluster.pass(30 * SECOND);
+            assert_eq!((verdict(&cluster, 1), verdict(&cluster, 2)), ("running", "pending"));
+            assert!(cluster.state.tasks.get(&attempt.task).unwrap().former_process().is_some());
+        }
+        if returns {
+            connect(&mut cluster, "old", has_disk, vec![attempt]);
+            cluster.report(step_task(1, 0), done(), Some(true));
+        } else if has_disk {
+            open(&mut cluster, "cid", "cid", "old", Vec::new());
+        } else {
+            cluster.ok(Command::ReleaseRun { run: run_id(1) });
+        }
+        let expected = if returns { "completed" } else { "OUTCOME_UNKNOWN" };
+        assert_eq!((verdict(&cluster, 1), verdict(&cluster, 2)), (expected, "running"));
+    }
+}
+
+#[test]
+fn a_restored_cluster_does_not_send_an_absent_deployment_again() {
+    let (mut cluster, _) = started(work(true), Some(OnConflict::Queue));
+    cut_off(&mut cluster, ANN);
+    cluster.ok(Command::StartFromBackup { token_min: Token(0) });
+    hire(&mut cluster, ANN);
+    assert_eq!(verdict(&cluster, 1), "OUTCOME_UNKNOWN");
+}
+
+#[test]
+fn the_timeout_of_a_run_waits_for_an_absent_deployment() {
+    let mut cluster = Cluster::new();
+    hire(&mut cluster, ANN);
+    cluster.ok(create_run(
+        1,
+        &Arc::new(Definition { timeout: 12 * SECOND, ..(*definition(1, vec![work(true)])).clone() }),
+    ));
+    let token = cluster.token(step_task(1, 0));
+    cut_off(&mut cluster, ANN);
+    (0..100).for_each(|_| cluster.pass(SECOND));
+    come_back(&mut cluster, token);
+    cluster.report(step_task(1, 0), done(), Some(true));
+    assert_eq!(cluster.run(1).status, RunStatus::Completed);
+}
+
+#[test]
+fn a_worker_whose_clock_has_stopped_gets_the_time_to_finish_its_upload() {
+    for (unnoticed, uploads_s, expected) in
+        [(0, 15, "completed"), (25, 15, "completed"), (25, 22, "TASK_TIMEOUT")]
+    {
+        let (mut cluster, token) = started(work(true), None);
+        cluster.pass(unnoticed * SECOND);
+        cut_off(&mut cluster, ANN);
+        cluster.pass(60 * SECOND);
+        come_back(&mut cluster, token);
+        cluster.ok(Command::ExtendAttempt { task: step_task(1, 0), token, time_left: 16 * SECOND });
+        (0..uploads_s).for_each(|_| cluster.pass(SECOND));
+        assert_eq!(cluster.state.tasks.get(&step_task(1, 0)).unwrap().is_stopping(), uploads_s > 16);
+        cluster.report(step_task(1, 0), done(), Some(uploads_s <= 16));
+        assert_eq!(verdict(&cluster, 1), expected);
+    }
+}
+
+#[test]
 fn a_restart_within_the_grace_ends_the_attempts_on_its_disk() {
     let (mut cluster, _) = started(work(true), Some(OnConflict::Queue));
     lose_session(&mut cluster, ANN);
@@ -217,11 +307,15 @@ fn the_worker_decides_whether_a_delayed_result_was_in_time() {
         (25, None, "TASK_TIMEOUT"),
     ] {
         for has_effects in [false, true] {
-            let (mut cluster, token) = started(work(has_effects), None);
+            // Only older workers omit `inTime`, and they name no process.
+            let (mut cluster, process) = (Cluster::new(), was_in_time.and(Some(ANN)));
+            open_with(&mut cluster, ANN, process, Labels::new(), Vec::new());
+            start(&mut cluster, 1, vec![work(has_effects)], None);
+            let held = vec![HeldAttempt { task: step_task(1, 0), token: cluster.token(step_task(1, 0)) }];
             cluster.pass(unnoticed * SECOND);
             lose_session(&mut cluster, ANN);
             (0..100).for_each(|_| cluster.pass(SECOND));
-            come_back(&mut cluster, token);
+            open_with(&mut cluster, ANN, process, Labels::new(), held);
             cluster.pass(SECOND);
             cluster.report(step_task(1, 0), done(), was_in_time);
             assert_eq!(
@@ -255,6 +349,21 @@ fn only_a_new_process_ends_a_drain() {
         cut_off(&mut cluster, ANN);
         open(&mut cluster, ANN, process, ANN, Vec::new());
         assert_eq!(cluster.state.components.get(&component).unwrap().draining, is_draining);
+    }
+}
+
+#[test]
+fn an_outage_does_not_count_toward_the_timeout_of_a_run() {
+    let mut cluster = Cluster::new();
+    let steps = vec![StepDef { timeout: DAY, ..work(true) }];
+    hire(&mut cluster, ANN);
+    cluster
+        .ok(create_run(1, &Arc::new(Definition { timeout: 20 * SECOND, ..(*definition(1, steps)).clone() })));
+    cluster.clock = cluster.clock + 22 * SECOND;
+    cluster.ok(Command::EndOutage { length: 21 * SECOND });
+    for (seconds, expected) in [(18, false), (2, true)] {
+        cluster.pass(seconds * SECOND);
+        assert_eq!(cluster.state.tasks.get(&step_task(1, 0)).unwrap().is_stopping(), expected);
     }
 }
 

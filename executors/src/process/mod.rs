@@ -42,6 +42,7 @@ use order::Turn;
 use streams::Exit;
 use tail::{Reader, Tail};
 use tree::Tree;
+pub(crate) use tree::kill_left;
 pub(crate) use witness::confirm_result;
 pub use witness::{exit_if_terminated_with_children, signal_mask_has};
 

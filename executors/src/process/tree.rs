@@ -126,6 +126,28 @@ impl Tree {
     }
 }
 
+/// Kills the processes of an attempt whose worker is gone. `attempt` is the beginning of their marker.
+#[expect(clippy::disallowed_methods, reason = "the caller runs on a blocking thread")]
+pub(crate) fn kill_left(attempt: &str) {
+    let marker = format!("{MARKER}={attempt}.").into_bytes();
+    for _ in 0..ROUNDS_MAX {
+        let is_marked = |process: &Process| process.has_variable(|variable| variable.starts_with(&marker));
+        let left = Vec::from_iter(Process::all().into_iter().filter(is_marked));
+        if left.is_empty() {
+            return;
+        }
+        for process in left {
+            // The attempt's first process leads its group, which also has the processes without the marker.
+            if process.group == Some(process.pid) {
+                kill_process_group(process.pid, Signal::KILL).ok();
+            }
+            kill_process(process.pid, Signal::KILL).ok();
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    tracing::error!(attempt, "processes of an earlier worker survive SIGKILL");
+}
+
 impl Drop for Tree {
     fn drop(&mut self) {
         for _ in 0..if self.empty { 0 } else { ROUNDS_MAX } {
@@ -175,8 +197,12 @@ impl Process {
     }
 
     fn has_marker(&self, marker: &[u8]) -> bool {
+        self.has_variable(|variable| variable == marker)
+    }
+
+    fn has_variable(&self, is_wanted: impl Fn(&[u8]) -> bool) -> bool {
         let environment =
             fs::read(format!("/proc/{}/environ", self.pid.as_raw_nonzero())).unwrap_or_default();
-        environment.split(|&byte| byte == 0).any(|variable| variable == marker)
+        environment.split(|&byte| byte == 0).any(is_wanted)
     }
 }

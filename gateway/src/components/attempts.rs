@@ -4,8 +4,8 @@
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
 use orc_api::{
-    AttemptHeartbeat, AttemptPulse, CompleteAttemptWithVars, Ending, ErrorBody, FailAttemptLeaving, Raw,
-    TaskChanged, TaskStatus, WaitFor, codes,
+    AttemptClock, AttemptHeartbeat, AttemptPulse, CompleteAttemptWithVars, Ending, ErrorBody,
+    FailAttemptLeaving, Raw, TaskChanged, TaskStatus, WaitFor, codes,
 };
 use orc_domain::{
     AttemptEnd, AttemptResult, Command, Failure, FailureReport, HeldAttempt, Json, NoVerdict, Rejection,
@@ -29,6 +29,9 @@ use crate::{
     render,
     tasks::create::PAYLOAD_MAX,
 };
+
+/// A worker's estimate of the cluster time lags by the delay of a message.
+const CLOCKS_DIFFER_MAX: Duration = Duration::from_millis(500);
 
 /// `POST /tasks/{id}/complete`
 pub async fn complete(gateway: Arc<Gateway>, call: Call) -> Answered {
@@ -103,6 +106,17 @@ pub async fn heartbeat(gateway: Arc<Gateway>, call: Call) -> Answered {
     {
         let attempt = HeldAttempt { task: id, token };
         actors.coordinator.attempt_heartbeat(&assignment.component, attempt).await;
+    }
+    if let Some(time_left) = call.added_query::<AttemptClock>()?.time_left.map(Duration::from)
+        && gateway.cluster.rules() >= Rules::V7
+        && task
+            .due_at()
+            .is_some_and(|due| due + CLOCKS_DIFFER_MAX < gateway.cluster.now() + time_left.min(task.timeout))
+    {
+        gateway
+            .propose_as(&call.caller, None, Command::ExtendAttempt { task: id, token, time_left })
+            .await?
+            .result?;
     }
     Ok(Reply::json(&pulse(&task)))
 }

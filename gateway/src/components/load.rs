@@ -34,6 +34,8 @@ impl Gateway {
             load.messages_queued_max = queue_max.into();
             (load.attempts_completed, load.attempts_failed) = (attempts.completed, attempts.failed);
             load.older_protocol = vitals.is_some_and(|vitals| vitals.unnamed_processes.contains(&row.id));
+            load.blocked_runs =
+                census.held_for.get(&row.id).into_iter().flatten().map(ToString::to_string).collect();
             ComponentReport::new(view(row, census.running_on(&row.id)), load)
         };
         Ok(rows.iter().map(report).collect())

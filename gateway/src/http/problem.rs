@@ -282,6 +282,11 @@ impl From<Rejection> for Refusal {
             Rejection::LimitExceeded { what: Limited::Questions | Limited::OpenQuestions, .. } => {
                 Refusal::new(codes::INVALID_TRANSITION, detail).hint("let the step ask less, or split it")
             }
+            Rejection::LimitExceeded { what: Limited::Signals, .. } => {
+                Refusal::new(codes::LIMIT_EXCEEDED, detail)
+                    .hint("send it again when the run has taken some of its signals")
+                    .retry_after(Duration::from_secs(1))
+            }
             Rejection::LimitExceeded { .. } => Refusal::new(codes::LIMIT_EXCEEDED, detail)
                 .hint("wait until some have ended, or raise the limit: PUT /api/v1/cluster/config")
                 .retry_after(Duration::from_secs(5)),

@@ -79,6 +79,8 @@ pub struct Census {
     pub slots_used: u64,
     /// The number of free slots on connected components that are not draining.
     pub slots_free: u64,
+    /// The runs that keep a group or an environment for an absent worker, without a time limit.
+    pub held_for: BTreeMap<ComponentId, BTreeSet<RunId>>,
     running_on: BTreeMap<ComponentId, u32>,
 }
 
@@ -97,6 +99,7 @@ impl Census {
             dead_overflowed: state.meta.dead_overflowed,
             slots_used,
             slots_free,
+            held_for: held_for(state),
             running_on,
         }
     }
@@ -105,6 +108,19 @@ impl Census {
     pub fn running_on(&self, component: &ComponentId) -> u32 {
         self.running_on.get(component).copied().unwrap_or(0)
     }
+}
+
+fn held_for(state: &State) -> BTreeMap<ComponentId, BTreeSet<RunId>> {
+    let mut runs = BTreeMap::<_, BTreeSet<_>>::new();
+    for task in state.absent_attempts() {
+        if let (Some(absence), Some(assignment), Some((run, _))) =
+            (&task.absence, &task.assignment, task.id.step())
+            && absence.until.is_none()
+        {
+            runs.entry(assignment.component.clone()).or_default().insert(run);
+        }
+    }
+    runs
 }
 
 /// Counts the used and the free slots of connected components.

@@ -26,7 +26,7 @@ enum Sender {
     ById,
     ByKey,
     /// The workflow starts itself again with `detach`.
-    ByKeyToContinuations,
+    ToContinuations,
 }
 
 /// A wait that needs the leader before it begins, after it has ended, or not at all.
@@ -54,7 +54,7 @@ fn file(rng: &mut Rng, sender: Sender) -> String {
          - {{ id: handle, action: echo, retry: {{ limit: 1 }}, with: {{ got: \"${{{{ steps.choice.outputs }}}}\" }} }}\n"
     )
     .expect("a string has room");
-    if sender == Sender::ByKeyToContinuations {
+    if sender == Sender::ToContinuations {
         file += "  - { id: next, workflow: mail, detach: true }\n";
     }
     if rng.bool() {
@@ -81,7 +81,7 @@ impl World {
             (NAMES[self.rng.usize(..2)].into(), json!({ "number": self.sent_count }).to_string().into());
         let command = match self.sender {
             Sender::ById => Command::SignalRun { run: self.run, name, data },
-            Sender::ByKey | Sender::ByKeyToContinuations => Command::CreateRun(Box::new(CreateRun {
+            Sender::ByKey | Sender::ToContinuations => Command::CreateRun(Box::new(CreateRun {
                 dedupe: Some("key".into()),
                 signal: Some(Box::new((name, data))),
                 ..self.cluster.request(&self.compiled, &json!({}), true)
@@ -161,7 +161,7 @@ fn generated_signals_are_taken_once_and_in_order_or_reported() {
     let (from, mut handled_count, mut reported_count) = (setting("LAWS_FROM", 0), 0, 0);
     for seed in from..from + setting("LAWS_FILES", 200) {
         let mut rng = Rng::with_seed(seed);
-        let sender = [Sender::ById, Sender::ByKey, Sender::ByKeyToContinuations][rng.usize(..3)];
+        let sender = [Sender::ById, Sender::ByKey, Sender::ToContinuations][rng.usize(..3)];
         let (file, mut cluster) = (file(&mut rng, sender), Cluster::new(rng.u32(1..3)));
         let compiled = compile(&file);
         cluster.store(&compiled);

@@ -70,6 +70,7 @@ fn attempts() -> Vec<Operation> {
             )
             .ok::<TaskChanged>("The failure is recorded. The status shows whether the task is tried again."),
         post(TASK_HEARTBEAT, "sendAttemptHeartbeat", "Keep an attempt alive")
+            .query::<AttemptClock>()
             .reads()
             .body::<AttemptHeartbeat>(r#"{"token": $FENCING_TOKEN}"#)
             .ok::<AttemptPulse>("Whether the attempt should stop."),

@@ -541,6 +541,10 @@ impl Indexes {
         self.due.iter().take_while(move |(at, _)| *at < end).map(|(_, due)| due)
     }
 
+    pub(crate) fn deadlines(&self) -> impl Iterator<Item = &(Timestamp, Due)> {
+        self.due.iter()
+    }
+
     pub(crate) fn next_due(&self) -> Option<Timestamp> {
         self.due.first().map(|(at, _)| *at)
     }

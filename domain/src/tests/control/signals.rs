@@ -126,7 +126,8 @@ fn the_next_run_of_a_key_gets_the_signals_that_a_run_leaves() {
         ("first flush first flush first flush", "123", vec![]),
         ("first !flush first flush first flush", "123", vec![]),
         ("first cancel", "1", vec!["2", "3"]),
-        ("!first", "", vec!["1", "2", "3"]),
+        ("!first first flush first flush first flush", "123", vec![]),
+        ("!first !first", "", vec!["1", "2", "3"]),
         ("first +item=9 flush first flush first flush", "123", vec!["9"]),
     ] {
         let mut flow = batcher(false);
@@ -137,6 +138,20 @@ fn the_next_run_of_a_key_gets_the_signals_that_a_run_leaves() {
             (expected, left, 0),
             "{script}"
         );
+    }
+}
+
+#[test]
+fn the_next_run_of_a_key_waits_for_the_group_of_its_predecessor() {
+    for on_conflict in [OnConflict::Reject, OnConflict::CancelRunning] {
+        let mut flow = batcher(true);
+        let Command::CreateRun(mut create) = create_run(1, &flow.definition) else { unreachable!() };
+        (create.dedupe, create.signal) = (Some("cart".into()), Some(Box::new(("item".into(), "1".into()))));
+        create.group = Some(Group { name: "carts".into(), limit: 1, on_conflict });
+        flow.send(Command::CreateRun(create));
+        add(&mut flow, 2);
+        flow.play("first flush tidy first");
+        assert_eq!((&*taken(&flow), not_taken(&flow.cluster)), ("12", vec![]));
     }
 }
 

@@ -306,7 +306,7 @@ fn remedy(waiting: &WaitingFor, action: &str) -> String {
         "pause" if !on.is_empty() => format!("`orc task backlog resume {on}`"),
         "pause" => "`orc runs resume` lets it go on".to_owned(),
         "worker" => format!(
-            "it goes on when {on} reports or restarts. If {on} is gone for good, check the step's target, and use \
+            "it goes on when {on} reports, or restarts on its disk. If {on} is gone for good, check the step's target, and use \
              `orc runs release`"
         ),
         "signal" => format!("`orc runs signal` with `{on}` lets it go on"),

@@ -302,7 +302,8 @@ fn of_absence(task: &Task) -> Option<WaitingFor> {
             format!("it keeps its group or environment{}", release.unwrap_or_default())
         }
     };
-    let detail = format!("its worker {worker} does not report, and may still be executing it: {detail}");
+    let fault = if absence.former.is_some() { "was replaced by another process" } else { "does not report" };
+    let detail = format!("its worker {worker} {fault}, and may still be executing it: {detail}");
     Some(WaitingFor {
         on: vec![worker.to_string()],
         until: absence.until.map(time),
