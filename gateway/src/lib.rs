@@ -41,7 +41,7 @@ pub use crate::http::body::BodyLimits;
 pub use crate::http::json::read as read_body;
 use crate::{
     health::{DiskSpace, Memory, Report},
-    http::{budget::Budget, guard::Guard, problem::Refusal, routes::Router},
+    http::{budget::Budget, call::Consistency, guard::Guard, problem::Refusal, routes::Router},
     metrics::Metrics,
     replica::{Catalog, Cluster},
     runs::batch_work::Batches,
@@ -216,6 +216,19 @@ impl Gateway {
         async move {
             // An error means that the gateway was dropped, which also ends the wait.
             let _ = phases.wait_for(|now| *now >= phase).await;
+        }
+    }
+
+    /// Completes when this node has been without a leader for longer than an election takes. Every call that waits
+    /// for a change must end then, because the change may happen without this node. A stale call goes on.
+    fn isolated(&self, consistency: Consistency) -> impl Future<Output = ()> + Send + use<> {
+        let mut isolation = self.cluster.replica().isolation();
+        async move {
+            if consistency == Consistency::Stale
+                || isolation.wait_for(|is_isolated| *is_isolated).await.is_err()
+            {
+                std::future::pending().await
+            }
         }
     }
 

@@ -4,14 +4,14 @@ use std::{sync::Arc, time::Duration};
 
 use orc_actors::ConnectError;
 use orc_api::{Poll, PolledWithSetup};
-use orc_domain::{Rejection, TaskId};
+use orc_domain::{Rejection, TaskId, Unavailable};
 use tokio::time::{sleep, timeout};
 
 use crate::{
     Gateway,
     components::orders::{cancel_order, durable_order, message_order},
     http::{
-        call::Call,
+        call::{Call, Consistency},
         problem::Refusal,
         reply::{Answered, Reply},
     },
@@ -43,6 +43,7 @@ pub async fn poll(gateway: Arc<Gateway>, call: Call) -> Answered {
     let polled = tokio::select! {
         polled = coordinator.poll(&id, max, wait) => polled.map_err(refuse)?,
         () = draining => orc_actors::Polled::default(),
+        () = gateway.isolated(Consistency::Linearizable) => return Err(Unavailable::NoLeader.into()),
     };
     if polled.tasks.iter().any(|delivery| gateway.lacks_step_of(delivery.task.id)) {
         // An assigned task belongs to a run that this node does not know yet, so catch up with the leader.

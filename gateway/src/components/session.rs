@@ -34,7 +34,7 @@ use crate::{
         session_results::Results,
     },
     http::{
-        call::Call,
+        call::{Call, Consistency},
         listen::Slot,
         problem::Refusal,
         reply::Answered,
@@ -137,6 +137,8 @@ async fn serve(
         broken = read => if broken.is_err() { writer.bye(ByeReason::Protocol).await },
         () = writer.run(&gateway, session, answered, &log_progress) => {}
         () = reports, if following.follows_leader => {}
+        // A component that does not search for the leader reaches another node only by reconnecting.
+        () = gateway.isolated(Consistency::Linearizable), if !following.follows_leader => {}
         () = gateway.access_ended(&caller) => writer.bye(UNAUTHORIZED.into()).await,
     }
     drop(slot);

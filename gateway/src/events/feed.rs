@@ -98,7 +98,7 @@ impl Gateway {
         if !resumes && wanted.key.is_some() && call.headers.contains_key("authorization") {
             opening.push_str(&sse::heartbeat(after));
         }
-        let wanted = Arc::new(wanted);
+        let (wanted, consistency) = (Arc::new(wanted), call.consistency()?);
         // Make a trial subscription. If the node has too many subscribers, the call is refused before the
         // response begins.
         drop(self.subscribe(&wanted).await?);
@@ -108,7 +108,7 @@ impl Gateway {
         let feed = Feed { gateway: self, wanted, after, names: EventNames::default(), pieces };
         tokio::spawn(async move {
             let _guard = guard;
-            feed.run(opening).await;
+            feed.run(opening, consistency).await;
         });
         Ok(sse::response(move |context| body.poll_next(context)).cluster(cluster))
     }
@@ -161,12 +161,13 @@ enum CatchUp {
 }
 
 impl Feed {
-    async fn run(mut self, opening: String) {
+    async fn run(mut self, opening: String, consistency: Consistency) {
         let _prompt = self.gateway.cluster.apply_promptly();
-        let draining = self.gateway.draining();
+        let (draining, isolated) = (self.gateway.draining(), self.gateway.isolated(consistency));
         tokio::select! {
             StreamEnd = self.follow(opening) => {}
             () = draining => {}
+            () = isolated => {}
         }
     }
 

@@ -13,7 +13,7 @@ use warp::http::header;
 use crate::{
     Gateway,
     http::{
-        call::Call,
+        call::{Call, Consistency},
         problem::Refusal,
         reply::{Answered, Reply},
         sse,
@@ -64,7 +64,7 @@ fn refuse_pages(call: &Call) -> Result<(), Refusal> {
 
 fn follow(gateway: Arc<Gateway>, call: &Call, request: LogRequest) -> Answered {
     let LogRequest { log, subject, mut wanted, mut cursor } = request;
-    let is_event_source = sse::is_event_source(&call.headers);
+    let (is_event_source, consistency) = (sse::is_event_source(&call.headers), call.consistency()?);
     // The `Last-Event-ID` header overrides the cursor in the query, because a reconnecting client sends its
     // latest position in that header.
     if let Some(last) = call.text_header(headers::LAST_EVENT_ID)?.filter(|last| !last.is_empty()) {
@@ -95,7 +95,7 @@ fn follow(gateway: Arc<Gateway>, call: &Call, request: LogRequest) -> Answered {
     };
     tokio::spawn(async move {
         let _guard = guard;
-        follower.run().await;
+        follower.run(consistency).await;
     });
     Ok(sse::response(move |context| body.poll_next(context)).cluster(cluster))
 }
@@ -120,11 +120,13 @@ struct Follower {
 }
 
 impl Follower {
-    async fn run(mut self) {
+    async fn run(mut self, consistency: Consistency) {
+        let isolated = self.gateway.isolated(consistency);
         let (draining, gone) = (self.gateway.draining(), self.pieces.gone());
         tokio::select! {
             StreamEnd = self.follow() => {}
             () = draining => {}
+            () = isolated => {}
             () = gone => {}
         }
     }

@@ -239,7 +239,7 @@ impl Gateway {
     }
 
     /// Waits until the run has ended. If the deadline passes or this node stops first, returns the run in its
-    /// current state.
+    /// current state. An isolated node stops waiting too, and then fails to confirm that state.
     pub async fn wait_for_run(
         &self,
         call: &Call,
@@ -248,6 +248,7 @@ impl Gateway {
     ) -> Result<RunReport, Refusal> {
         let _prompt = self.cluster.apply_promptly();
         let mut draining = std::pin::pin!(self.draining());
+        let mut isolated = std::pin::pin!(self.isolated(call.consistency()?));
         loop {
             let woken = self.waiters.listen(Subject::Run(id));
             let run = self.run(id).await?;
@@ -262,6 +263,7 @@ impl Gateway {
                 tokio::select! {
                     () = woken.ended() => true,
                     () = &mut draining => false,
+                    () = &mut isolated => false,
                 }
             };
             if timeout_at(deadline, waits).await != Ok(true) {

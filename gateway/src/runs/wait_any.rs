@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use orc_api::{ReadyIds, WAIT_IDS_MAX, WaitForAny, WaitQuery};
+use orc_domain::Unavailable;
 use orc_raft::store::Events;
 use orc_services::events::waiters::Subject;
 use tokio::{
@@ -43,6 +44,7 @@ pub async fn wait(gateway: Arc<Gateway>, call: Call) -> Answered {
             ended = next_ends(events, live) => answer.ready = ended,
             () = sleep_until(deadline) => {}
             () = gateway.draining() => {}
+            () = gateway.isolated(call.consistency()?) => return Err(Unavailable::NoLeader.into()),
         }
     }
     Ok(Reply::json(&answer))

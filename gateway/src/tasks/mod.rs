@@ -48,6 +48,7 @@ pub async fn wait(gateway: Arc<Gateway>, call: Call) -> Answered {
     }
     let _prompt = gateway.cluster.apply_promptly();
     let mut draining = std::pin::pin!(gateway.draining());
+    let mut isolated = std::pin::pin!(gateway.isolated(call.consistency()?));
     loop {
         let woken = gateway.waiters.listen(Subject::Task(id));
         let task = gateway.task(id).await?;
@@ -55,6 +56,7 @@ pub async fn wait(gateway: Arc<Gateway>, call: Call) -> Answered {
             tokio::select! {
                 () = woken.ended() => true,
                 () = &mut draining => false,
+                () = &mut isolated => false,
             }
         };
         if task.status.is_terminal() {

@@ -56,6 +56,8 @@ pub(super) struct Core {
     /// Provides the timestamps of log entries.
     pub clock: Arc<Clock>,
     pub leadership: watch::Receiver<Leadership>,
+    /// See [`Replica::isolation`](super::Replica::isolation).
+    pub isolated: watch::Sender<bool>,
     /// The term of this node's leadership, and when the leadership was first observed.
     pub leading_since: Mutex<Option<(u64, Instant)>>,
     pub log: LogStore,

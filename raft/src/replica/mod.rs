@@ -4,6 +4,7 @@ mod core;
 mod dispatch;
 mod exclusion;
 mod handover;
+mod isolation;
 mod join;
 mod keys;
 mod leadership;
@@ -155,6 +156,11 @@ impl Replica {
 
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.core.leadership.clone()
+    }
+
+    /// Holds `true` while this node has been without a leader for longer than an election takes.
+    pub fn isolation(&self) -> watch::Receiver<bool> {
+        self.inner.core.isolated.subscribe()
     }
 
     /// Gives read access to this node's copy of the replicated state.

@@ -28,7 +28,7 @@ use super::{
     core::{Core, LeaderRoute},
     dispatch::Dispatcher,
     exclusion::{Checks, check_marker},
-    join, keys,
+    isolation, join, keys,
     leadership::{Observer, TIME_REQUEST_TIMEOUT},
     options::raft_config,
     reclaim::Reclaimer,
@@ -107,14 +107,15 @@ async fn assemble(options: &ReplicaOptions, security: Security) -> Result<Replic
         node: options.node,
         me,
         members: Members::new(raft.clone(), peers.clone(), opened.reader.clone(), gate.clone()),
-        raft: raft.clone(),
-        peers: peers.clone(),
-        gate: gate.clone(),
         elections: Elections::new(raft.clone(), log.clone(), peers.clone(), gate.clone(), options.timings),
+        raft,
+        peers,
+        gate,
         batcher,
         entries_in_flight: AtomicUsize::new(0),
-        clock: clock.clone(),
+        clock,
         leadership,
+        isolated: watch::Sender::new(false),
         leading_since: Mutex::default(),
         log,
         reader: opened.reader,
@@ -134,10 +135,7 @@ async fn assemble(options: &ReplicaOptions, security: Security) -> Result<Replic
         disk_room: options.disk_room.clone(),
         disk_is_low: options.disk_is_low.clone(),
     });
-    let (log, applied) = (core.log.clone(), core.reader.applied());
-    let leader_silent = core.elections.leader_silent();
-    let observer = Observer { raft, log, gate, peers, clock, applied, leader_silent, leadership: observed };
-    tasks.spawn(essential(&options.fatal, observer.run(jobs.clone())));
+    tasks.spawn(essential(&options.fatal, observer(&core, observed).run(jobs.clone())));
     tasks.spawn(essential(&options.fatal, Dispatcher::new(core.clone()).run()));
     let (service, barrier) = spawn_shared_reads(&core, &options.fatal, &mut tasks);
     let server = Server::start(listener, local, security, Arc::new(PeerService(service.clone())), jobs);
@@ -193,6 +191,19 @@ async fn open(options: &ReplicaOptions, security: &Security) -> Result<Opened, S
     Ok(opened.map_err(|error| StartFailure::Raft(error.to_string()))??)
 }
 
+fn observer(core: &Core, leadership: watch::Sender<Leadership>) -> Observer {
+    Observer {
+        raft: core.raft.clone(),
+        log: core.log.clone(),
+        gate: core.gate.clone(),
+        peers: core.peers.clone(),
+        clock: core.clock.clone(),
+        applied: core.reader.applied(),
+        leader_silent: core.elections.leader_silent(),
+        leadership,
+    }
+}
+
 /// Starts the two tasks that batch read requests. One confirms leadership for other nodes, and the other
 /// serves this node's read barriers.
 fn spawn_shared_reads(
@@ -216,6 +227,7 @@ fn spawn_background_tasks(core: &Arc<Core>, options: &ReplicaOptions, tasks: &mu
     let gate_limit = 2 * options.timings.election_max;
     let gate = core.gate.clone().run(core.raft.clone(), core.peers.clone(), gate_limit);
     tasks.spawn(essential(&options.fatal, gate));
+    tasks.spawn(essential(&options.fatal, isolation::track(core.clone())));
     tasks.spawn(watch_consensus(core.clone(), options.fatal.clone()));
     let jobs = &options.jobs;
     tasks.spawn(jobs.supervise("membership", core.clone(), |core| {

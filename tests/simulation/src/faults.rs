@@ -253,6 +253,9 @@ impl Faults {
                 "P21: node-{} had no followers and refused no call for {RECOVERY_TIMEOUT:?}: the last refusal was {refused:?}",
                 nodes[0]
             );
+            if kind == Kind::Unheard {
+                self.harness.streams.check_cut_off(nodes[0], began)?;
+            }
         }
         let node = nodes.first().filter(|_| nodes.len() == 1).map(|node| format!("node-{node}"));
         let end = Some(self.nanos(sim.elapsed()));

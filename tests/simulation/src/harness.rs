@@ -22,6 +22,7 @@ use crate::{
     artifacts::Artifacts,
     http::{ApiRequest, Http, Reply},
     limits::Limits,
+    streams::Streams,
 };
 
 const TRIES_MAX: u32 = 200;
@@ -112,6 +113,7 @@ pub struct Harness {
     pub cases: RefCell<Vec<(usize, &'static str)>>,
     pub artifacts: Artifacts,
     pub limits: Limits,
+    pub streams: Streams,
 }
 
 impl Harness {
@@ -144,6 +146,7 @@ impl Harness {
             is_restore_due: Cell::default(),
             artifacts: Artifacts::default(),
             limits: Limits::default(),
+            streams: Streams::default(),
         }))
     }
 

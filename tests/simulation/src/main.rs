@@ -23,6 +23,7 @@ mod repositories;
 mod rules;
 mod script;
 mod session;
+mod streams;
 mod system;
 mod trace;
 mod worker;

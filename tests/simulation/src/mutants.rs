@@ -8,7 +8,7 @@ use crate::{Args, kinds::Kind, many};
 
 /// The bugs of `bugs.patch` and `git.patch` in `tests/mutants`, each with the faults that reveal it soonest. An
 /// empty list means any mix of faults.
-const BUGS: [(&str, &[Kind]); 22] = [
+const BUGS: [(&str, &[Kind]); 23] = [
     // Log entries are written but not synced.
     ("bug_no_fsync", &[Kind::Power, Kind::PowerAll]),
     // A vote is granted before it is synced to disk.
@@ -39,6 +39,8 @@ const BUGS: [(&str, &[Kind]); 22] = [
     ("bug_snapshot_misses_leases", &[]),
     // A leader without a quorum continues as the leader.
     ("bug_no_quorum_gate", &[Kind::Unheard]),
+    // A node that is cut off keeps its streams open.
+    ("bug_streams_outlast_leader", &[Kind::Unheard]),
     // The namespace of a call is taken from its body.
     ("bug_ns_from_body", &[]),
     // `paths` compares a push with the commit before it, even if that one has failed.

@@ -28,7 +28,7 @@ use crate::{
     http::{ApiRequest, Http},
     interrupt, limits, load, operator, pipelines,
     session::SessionWorker,
-    worker,
+    streams, worker,
 };
 
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -104,6 +104,7 @@ fn begin_load(harness: &Rc<Harness>, rng: &mut Rng) -> (JoinSet<Result<()>>, Joi
     load.spawn_local(pipelines::approve(harness.clone(), rng.fork()));
     load.spawn_local(artifacts::check_some(harness.clone(), rng.fork()));
     load.spawn_local(access::revoke_tokens(harness.clone(), rng.fork()));
+    load.spawn_local(streams::hold(harness.clone()));
     for number in 0..3 {
         load.spawn_local(load::watch(harness.clone(), number.to_string(), rng.fork()));
     }

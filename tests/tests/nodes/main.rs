@@ -11,6 +11,7 @@ mod disk;
 mod disk_bound;
 mod doctor;
 mod examples;
+mod isolation;
 mod javascript_api;
 mod kept_events;
 mod large_files;

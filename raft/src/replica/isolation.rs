@@ -1,0 +1,29 @@
+//! Decides whether this node is *isolated*: it has had no leader for longer than an election takes. Its state may
+//! then be outdated, so its callers should move to another node. See decision 113.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::time::{Instant, sleep_until};
+
+use super::{Timings, core::Core};
+
+/// One election timeout to detect a failure, one to vote, and one to vote again after a split vote. The quorum gate
+/// stays closed for four, so its probations cannot hide an isolation.
+fn limit(timings: &Timings) -> Duration {
+    3 * timings.election_max
+}
+
+/// Keeps [`Core::isolated`] current until Raft stops.
+pub(super) async fn track(core: Arc<Core>) {
+    let (mut leadership, mut due) = (core.leadership.clone(), None);
+    loop {
+        let (has_leader, now) = (leadership.borrow_and_update().leader.is_some(), Instant::now());
+        due = (!has_leader).then(|| due.unwrap_or(now + limit(&core.timings)));
+        let is_isolated = due.is_some_and(|due| due <= now);
+        core.isolated.send_if_modified(|known| std::mem::replace(known, is_isolated) != is_isolated);
+        tokio::select! {
+            changed = leadership.changed() => if changed.is_err() { return },
+            () = sleep_until(due.unwrap_or(now)), if due.is_some() && !is_isolated => {}
+        }
+    }
+}
