@@ -219,8 +219,8 @@ impl Gateway {
         }
     }
 
-    /// Completes when this node has been without a leader for longer than an election takes. Every call that waits
-    /// for a change must end then, because the change may happen without this node. A stale call goes on.
+    /// Completes when this node has lost its contact with the leader for longer than an election takes. Every call that
+    /// waits for a change must end then, because the change may happen without this node. A stale call goes on.
     fn isolated(&self, consistency: Consistency) -> impl Future<Output = ()> + Send + use<> {
         let mut isolation = self.cluster.replica().isolation();
         async move {

@@ -27,8 +27,8 @@ pub async fn healthz(_: Arc<Gateway>, _: Call) -> Answered {
     Ok(Reply::bytes(TEXT, Bytes::from_static(b"ok\n")))
 }
 
-/// `GET /readyz`: succeeds if the node knows a leader, has applied nearly all committed log entries, and can
-/// write to its disk.
+/// `GET /readyz`: succeeds if the node can call a leader, has applied nearly all committed log entries, and
+/// can write to its disk.
 pub async fn readyz(gateway: Arc<Gateway>, call: Call) -> Answered {
     let refuse = |code, reason: String| {
         let is_hidden = gateway.enforces() && call.caller.is_anonymous();

@@ -33,17 +33,23 @@ impl Following {
 }
 
 /// Sends `not_leader` now and after each change of the leadership, unless this node leads or keeps its
-/// sessions. Never returns.
+/// sessions. An isolated node keeps none. Never returns.
 pub async fn report_leadership(gateway: &Gateway, messages: mpsc::Sender<NodeMessage>) {
     let mut leadership = gateway.cluster.replica().leadership();
+    let mut isolation = gateway.cluster.replica().isolation();
     loop {
-        let leader = leadership.borrow_and_update().leader;
+        let is_isolated = *isolation.borrow_and_update();
+        let leader = leadership.borrow_and_update().leader.filter(|_| !is_isolated);
         let keeps = gateway.actors().is_ok_and(|actors| actors.coordinator.sessions() > MOVING_SESSIONS_MAX);
         if leader.is_none_or(|leader| leader != gateway.cluster.node() && !keeps) {
             // Sending fails only if the session has ended.
             let _ = messages.send(NodeMessage::Unknown(NOT_LEADER.to_owned())).await;
         }
-        if leadership.changed().await.is_err() {
+        let changed = tokio::select! {
+            changed = leadership.changed() => changed,
+            changed = isolation.changed() => changed,
+        };
+        if changed.is_err() {
             return std::future::pending().await;
         }
     }

@@ -58,6 +58,8 @@ pub(super) struct Core {
     pub leadership: watch::Receiver<Leadership>,
     /// See [`Replica::isolation`](super::Replica::isolation).
     pub isolated: watch::Sender<bool>,
+    /// Whether this node follows a leader that it cannot call.
+    pub blocked: watch::Sender<bool>,
     /// The term of this node's leadership, and when the leadership was first observed.
     pub leading_since: Mutex<Option<(u64, Instant)>>,
     pub log: LogStore,

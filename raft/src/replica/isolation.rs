@@ -1,5 +1,5 @@
-//! Decides whether this node is *isolated*: it has had no leader for longer than an election takes. Its state may
-//! then be outdated, so its callers should move to another node. See decision 113.
+//! Decides whether this node is *isolated*: it has had no leader for longer than an election takes, or it
+//! [cannot call its leader](super::forwarding). Its callers should then move to another node. See decision 113.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,14 +15,15 @@ fn limit(timings: &Timings) -> Duration {
 
 /// Keeps [`Core::isolated`] current until Raft stops.
 pub(super) async fn track(core: Arc<Core>) {
-    let (mut leadership, mut due) = (core.leadership.clone(), None);
+    let (mut leadership, mut blocked, mut due) = (core.leadership.clone(), core.blocked.subscribe(), None);
     loop {
         let (has_leader, now) = (leadership.borrow_and_update().leader.is_some(), Instant::now());
         due = (!has_leader).then(|| due.unwrap_or(now + limit(&core.timings)));
-        let is_isolated = due.is_some_and(|due| due <= now);
+        let is_isolated = *blocked.borrow_and_update() || due.is_some_and(|due| due <= now);
         core.isolated.send_if_modified(|known| std::mem::replace(known, is_isolated) != is_isolated);
         tokio::select! {
             changed = leadership.changed() => if changed.is_err() { return },
+            _ = blocked.changed() => {}
             () = sleep_until(due.unwrap_or(now)), if due.is_some() && !is_isolated => {}
         }
     }

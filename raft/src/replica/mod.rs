@@ -3,6 +3,7 @@
 mod core;
 mod dispatch;
 mod exclusion;
+mod forwarding;
 mod handover;
 mod isolation;
 mod join;
@@ -96,6 +97,8 @@ pub enum NotReady {
     NoLeader,
     #[error("this node leads and no majority of the nodes answers")]
     CutOff,
+    #[error("this node cannot call the leader: open the leader's peer port for it")]
+    Blocked,
     /// The node has not yet applied everything that was committed when it started.
     #[error("this node is still catching up")]
     CatchingUp,
@@ -158,7 +161,8 @@ impl Replica {
         self.inner.core.leadership.clone()
     }
 
-    /// Holds `true` while this node has been without a leader for longer than an election takes.
+    /// Holds `true` while this node has been without a leader for longer than an election takes, or cannot
+    /// call its leader.
     pub fn isolation(&self) -> watch::Receiver<bool> {
         self.inner.core.isolated.subscribe()
     }
@@ -284,6 +288,9 @@ impl Replica {
         }
         if core.leadership.borrow().leader.is_none() {
             return Err(NotReady::NoLeader);
+        }
+        if *core.blocked.borrow() {
+            return Err(NotReady::Blocked);
         }
         let caught_up = core.caught_up.load(std::sync::atomic::Ordering::Relaxed);
         if caught_up { Ok(()) } else { Err(NotReady::CatchingUp) }

@@ -21,7 +21,7 @@ use uuid::Uuid;
 use super::{
     AskHandler, BulkHandler, InvitationHandler,
     core::{Core, LeaderRoute},
-    handover, keys, status, submit, survey,
+    forwarding, handover, keys, status, submit, survey,
 };
 use crate::{
     codec::{Corrupt, Why},
@@ -106,6 +106,9 @@ impl Service for PeerService {
             Request::Propose(joined) => {
                 let result = submit::serve(&service.core, joined);
                 Box::pin(async { Response::Propose(result.await) })
+            }
+            Request::Ask(request) if request == forwarding::IS_BLOCKED => {
+                Box::pin(forwarding::answer(service.core.clone()))
             }
             Request::Ask(request) => match service.handle_ask(NodeId(from), request) {
                 Some(answer) => Box::pin(async { Response::Ask(answer.await.into()) }),

@@ -28,7 +28,7 @@ use super::{
     core::{Core, LeaderRoute},
     dispatch::Dispatcher,
     exclusion::{Checks, check_marker},
-    isolation, join, keys,
+    forwarding, isolation, join, keys,
     leadership::{Observer, TIME_REQUEST_TIMEOUT},
     options::raft_config,
     reclaim::Reclaimer,
@@ -116,6 +116,7 @@ async fn assemble(options: &ReplicaOptions, security: Security) -> Result<Replic
         clock,
         leadership,
         isolated: watch::Sender::new(false),
+        blocked: watch::Sender::new(false),
         leading_since: Mutex::default(),
         log,
         reader: opened.reader,
@@ -228,6 +229,7 @@ fn spawn_background_tasks(core: &Arc<Core>, options: &ReplicaOptions, tasks: &mu
     let gate = core.gate.clone().run(core.raft.clone(), core.peers.clone(), gate_limit);
     tasks.spawn(essential(&options.fatal, gate));
     tasks.spawn(essential(&options.fatal, isolation::track(core.clone())));
+    tasks.spawn(essential(&options.fatal, forwarding::Watcher::new(core.clone()).run()));
     tasks.spawn(watch_consensus(core.clone(), options.fatal.clone()));
     let jobs = &options.jobs;
     tasks.spawn(jobs.supervise("membership", core.clone(), |core| {

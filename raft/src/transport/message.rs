@@ -1,6 +1,8 @@
 //! The messages between nodes. Each one belongs to one class of connection. A changed message needs a new
 //! protocol version in `hello.rs`.
 
+use std::collections::BTreeSet;
+
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
 use orc_domain::{NodeId, Outcome, Timestamp, Unavailable};
@@ -159,6 +161,11 @@ pub enum Response {
     Bulk(Bulk),
     Key(Result<KeyStatus, KeyCallError>),
     SnapshotResume(Accepted),
+    /// The node cannot call its leader. Only a leader that knows this variant asks for it.
+    Blocked {
+        /// The voters that the node can call, including itself.
+        reaches: BTreeSet<u64>,
+    },
 }
 
 pub fn encode<T: Serialize>(message: &T) -> Bytes {

@@ -3,6 +3,7 @@
 
 mod backup;
 mod catching_up;
+mod firewalls;
 mod handover;
 mod harness;
 mod reachability;
