@@ -17,7 +17,7 @@ use crate::names::Names;
 use crate::socket::Endpoint;
 use crate::untrusted::is_untrusted;
 use crate::wait::Waits;
-use crate::wire::{SystemStatus, paths};
+use crate::wire::{SystemStatus, headers, paths};
 use crate::writes::Writes;
 use crate::{
     Approvals, Batches, Cluster, Components, Error, Events, Runs, Schedules, State, Tasks, Workflows,
@@ -486,6 +486,17 @@ impl Client {
         let response = self.send_http(0, request.timeout(self.timeout())).await?;
         let date = response.headers().get(reqwest::header::DATE).and_then(|date| date.to_str().ok());
         Ok(date.and_then(|date| httpdate::parse_http_date(date).ok()))
+    }
+
+    /// Reads the id of the node that answers at the first address, such as `node-2`, from a probe. A node that is
+    /// still starting names none.
+    ///
+    /// # Errors
+    /// Returns the reason if the node does not answer.
+    pub async fn node_id(&self) -> Result<Option<String>, crate::TransportError> {
+        let request = self.http().get(format!("{}{}", self.node(0), paths::HEALTHZ));
+        let response = self.send_http(0, request.timeout(self.timeout())).await?;
+        Ok(response.headers().get(headers::ORC_NODE).and_then(|id| id.to_str().ok()).map(str::to_owned))
     }
 
     /// The addresses of the nodes, with their scheme and without a slash at the end.

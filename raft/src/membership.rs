@@ -47,6 +47,14 @@ pub fn is_quorum(membership: &Membership, nodes: &BTreeSet<u64>) -> bool {
     membership.get_joint_config().iter().all(|voters| voters.intersection(nodes).count() * 2 > voters.len())
 }
 
+/// The voter at whose address a learner has joined, as a replacement for a lost disk does. The address does not prove
+/// that the voter is dead, so the learner waits until that voter is removed or has moved. See decision 114.
+pub fn predecessor(membership: &Membership, learner: u64) -> Option<u64> {
+    let address = |node: u64| membership.get_node(&node).map(|member| &member.peer_addr);
+    let own = address(membership.learner_ids().find(|node| *node == learner)?)?;
+    membership.voter_ids().find(|voter| address(*voter) == Some(own))
+}
+
 /// Whether the latest membership on this node is applied, and therefore final.
 fn is_applied(metrics: &RaftMetrics) -> bool {
     metrics.membership_config.log_id().is_some_and(|id| metrics.last_applied >= Some(id))
@@ -376,7 +384,9 @@ impl Members {
 
     fn ready_learner(&self, metrics: &RaftMetrics) -> Option<u64> {
         let membership = metrics.membership_config.membership();
-        membership.learner_ids().find(|node| self.has_caught_up(metrics, *node))
+        membership
+            .learner_ids()
+            .find(|node| self.has_caught_up(metrics, *node) && predecessor(membership, *node).is_none())
     }
 
     /// The learner must also be reachable, because adding a dead voter could leave the cluster without a

@@ -103,8 +103,10 @@ def test_the_first_pod_joins_under_a_new_id_after_losing_its_volume(cluster: Clu
     assert first.stop() == 0
     first.delete_volumes()
     first.start()
-    wait_until_ready([first])
+    wait_until("the pod names the old node", lambda: "remove node-1" in first.execute("orc --local data healthcheck").stderr)
+    assert not first.passes("readinessProbe")
     orc(second, "cluster remove node-1 --yes")
+    wait_until_ready([first])
     new = "node-" + first.execute("cat node-id").stdout.strip()
     wait_until("the new node votes", lambda: voters(second) == sorted([new, "node-2", "node-3"]))
     assert json.loads(orc(first, "state get kept -o json"))["value"] == 7

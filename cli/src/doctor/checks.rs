@@ -103,6 +103,19 @@ impl Facts {
     fn with_page(&self, fix: &str, page: &str) -> String {
         format!("{fix}; see {}/docs/operations/{page}", self.node_url)
     }
+
+    /// The running member that has the address of a member that is down.
+    fn successor_of(&self, member: &Member) -> Option<&Member> {
+        let has_address = |other: &&Member| other.report.node.peer_addr == member.report.node.peer_addr;
+        self.members.iter().filter(|other| member.is_down() && !other.is_down()).find(has_address)
+    }
+
+    /// Whether a member is a learner that waits for the removal of the voter at its address.
+    fn awaits_removal(&self, member: &Member) -> bool {
+        let mut successors =
+            self.members.iter().filter(|old| !old.is_learner()).filter_map(|old| self.successor_of(old));
+        member.is_learner() && successors.any(|new| new.id() == member.id())
+    }
 }
 
 impl Member {
@@ -152,6 +165,16 @@ fn members(facts: &Facts, problems: &mut Problems) -> String {
     let seen_by = &facts.cluster.seen_by;
     for member in &facts.members {
         let (id, peer) = (member.id(), &member.report.node.peer_addr);
+        if let Some(successor) = facts.successor_of(member) {
+            let fix = format!(
+                "if its data is lost: orc cluster remove {id}; otherwise, start it at another address"
+            );
+            problems.fail(
+                format!("{id} does not answer, and {} has its address {peer}", successor.id()),
+                facts.with_page(&fix, "lost-node"),
+            );
+            continue;
+        }
         match (member.is_down(), &member.probe) {
             (true, Ok(_)) => problems.fail(
                 format!("{id} runs, but {seen_by} cannot reach it at {peer}"),
@@ -163,7 +186,7 @@ fn members(facts: &Facts, problems: &mut Problems) -> String {
                 format!("{id} is down"),
                 facts.with_page(&format!("start {id}; if its data is lost, replace it"), "lost-node"),
             ),
-            (false, _) if member.is_learner() => problems.warn(
+            (false, _) if member.is_learner() && !facts.awaits_removal(member) => problems.warn(
                 format!("{id} is a learner and has no vote"),
                 "wait until it has caught up: orc cluster status -w",
             ),
@@ -288,7 +311,7 @@ fn health(facts: &Facts, problems: &mut Problems) -> String {
         problems.fail(message, fix_of_health_check(&check.name));
     }
     for member in &facts.members {
-        if member.probe.is_ok() && !member.is_ready() {
+        if member.probe.is_ok() && !member.is_ready() && !facts.awaits_removal(member) {
             problems.fail(
                 format!("{} is not ready", member.id()),
                 "orc --local DIR healthcheck on that node prints the reason",
@@ -401,7 +424,10 @@ mod tests {
             "httpAddr": format!("10.0.0.{number}:7420"), "peerAddr": format!("10.0.0.{number}:7520"),
             "voter": true, "version": env!("CARGO_PKG_VERSION"), "diskFreeBytes": 11_u64 << 30, "diskTotalBytes": 1_u64 << 40,
         });
-        Member { report: from(report), probe: Ok(Probe { is_ready: true, clock_ahead_ms: Some(400) }) }
+        Member {
+            report: from(report),
+            probe: Ok(Probe { node: None, is_ready: true, clock_ahead_ms: Some(400) }),
+        }
     }
 
     fn healthy() -> Facts {
@@ -435,7 +461,7 @@ mod tests {
     }
 
     fn set_clock(member: &mut Member, ahead_ms: i64) {
-        member.probe = Ok(Probe { is_ready: true, clock_ahead_ms: Some(ahead_ms) });
+        member.probe = Ok(Probe { node: None, is_ready: true, clock_ahead_ms: Some(ahead_ms) });
     }
 
     #[test]
@@ -462,6 +488,23 @@ mod tests {
             |facts| facts.dead_addresses.push(("https://typo:7420".to_owned(), "unknown".to_owned())),
             &["warning connection: https://typo:7420: unknown"],
         );
+    }
+
+    #[test]
+    fn the_answer_of_another_node_does_not_count_for_a_member() {
+        let answered_by_other = |facts: &mut Facts| {
+            let probe = Probe { node: Some("node-9".to_owned()), is_ready: true, clock_ahead_ms: None };
+            facts.members[2] = Member::new(member(3).report, Ok(probe));
+        };
+        check(
+            answered_by_other,
+            &["warning connection: this machine cannot reach node-3 at 10.0.0.3:7420: node-9"],
+        );
+        let is_down_too = |facts: &mut Facts| {
+            answered_by_other(facts);
+            facts.members[2].report.node.role = NodeRole::Down;
+        };
+        check(is_down_too, &["error members: node-3 is down"]);
     }
 
     #[test]
@@ -546,7 +589,9 @@ mod tests {
             &["error health: node-1 fails its check memory: too much"],
         );
         check(
-            |facts| facts.members[1].probe = Ok(Probe { is_ready: false, clock_ahead_ms: Some(0) }),
+            |facts| {
+                facts.members[1].probe = Ok(Probe { node: None, is_ready: false, clock_ahead_ms: Some(0) })
+            },
             &["error health: node-2 is not ready"],
         );
     }

@@ -61,7 +61,20 @@ struct Member {
     probe: Result<Probe, String>,
 }
 
+impl Member {
+    /// The answer of another node says nothing about this member.
+    fn new(report: NodeReport, probe: Result<Probe, String>) -> Member {
+        let probe = probe.and_then(|probe| match &probe.node {
+            Some(other) if *other != report.node.id => Err(format!("{other} answers there")),
+            Some(_) | None => Ok(probe),
+        });
+        Member { report, probe }
+    }
+}
+
 struct Probe {
+    /// The node that has answered.
+    node: Option<String>,
     is_ready: bool,
     /// How far the node's wall clock is ahead of this machine's. It may be off by half a second.
     clock_ahead_ms: Option<i64>,
@@ -131,7 +144,7 @@ async fn collect(global: &Global) -> Result<Facts, Failure> {
     let members = reports.into_iter().map(|report| async {
         let probe =
             probe(Client::builder().without_token().timeout(PROBE_TIMEOUT), &report.node.http_addr).await;
-        Member { report, probe }
+        Member::new(report, probe)
     });
     let given = client
         .nodes()
@@ -188,7 +201,8 @@ async fn probe(builder: ClientBuilder, address: &str) -> Result<Probe, String> {
     let local = sent + sent.elapsed().unwrap_or_default() / 2;
     // The node's time is rounded down to whole seconds.
     let clock_ahead_ms = date.map(|date| millis_between(local, date + Duration::from_millis(500)));
-    Ok(Probe { is_ready: status == 200, clock_ahead_ms })
+    let node = client.node_id().await.map_err(|error| reason_of(&error))?;
+    Ok(Probe { node, is_ready: status == 200, clock_ahead_ms })
 }
 
 fn millis_between(earlier: SystemTime, later: SystemTime) -> i64 {

@@ -39,6 +39,14 @@ pub async fn readyz(gateway: Arc<Gateway>, call: Call) -> Answered {
         let code = if gateway.phase() >= Phase::Draining { codes::SHUTTING_DOWN } else { codes::NO_LEADER };
         return refuse(code, reason);
     }
+    // An unready node keeps an orchestrator from stopping a further one while the cluster lacks a voter.
+    if let Some(voter) = gateway.cluster.replica().predecessor() {
+        let remedy = format!("if the data of {voter} is lost, run `orc cluster remove {voter}`");
+        return refuse(
+            codes::NOT_READY,
+            format!("this node has the address of {voter}, and no vote: {remedy}"),
+        );
+    }
     let progress = gateway.cluster.replica().progress().await;
     let reasons = gateway.health().readiness_failures(&progress, gateway.room());
     match reasons.is_empty() {

@@ -49,7 +49,7 @@ pub use self::{
 };
 use crate::{
     backup::{Backup, BackupError},
-    membership::{Change, MembershipError},
+    membership::{Change, MembershipError, predecessor},
     phases::Phases,
     reads::{ReadIndex, SharedRead},
     status::{ClusterStatus, NodeStatus},
@@ -208,6 +208,12 @@ impl Replica {
     pub fn voters(&self) -> Vec<NodeId> {
         let stored = self.inner.core.raft.server_metrics().borrow().membership_config.clone();
         stored.voter_ids().map(NodeId).collect()
+    }
+
+    /// The voter whose address this node has taken. This node stays a learner while there is one.
+    pub fn predecessor(&self) -> Option<NodeId> {
+        let stored = self.inner.core.raft.server_metrics().borrow().membership_config.clone();
+        predecessor(stored.membership(), self.node().0).map(NodeId)
     }
 
     /// Whether a node is in the latest membership, which may be uncommitted.

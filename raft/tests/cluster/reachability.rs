@@ -20,7 +20,7 @@ use tokio::{
 };
 use uuid::Uuid;
 
-use super::harness::{Cluster, done, eventually, set};
+use super::harness::{Cluster, TestNode, done, eventually, set};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sole_voter_leads_again_without_its_learner() {
@@ -46,6 +46,27 @@ async fn a_voter_that_the_quorum_needs_is_not_removed() {
     assert_eq!(leader.remove(needed).await, Err(MembershipError::Needed { node: needed.0 }));
     assert_eq!(leader.remove(gone).await, Ok(()));
     done(&leader, set("after.all", "1")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_at_the_address_of_a_voter_neither_votes_nor_displaces_it() {
+    let mut cluster = Cluster::of(3).await;
+    cluster.places[2].kill();
+    let (folder, address) = (cluster.root.path().join("node-4"), cluster.places[2].address.take());
+    let mut new = TestNode { id: 4, folder, address, replica: None };
+    new.start(new.options(Mode::Join(cluster.addresses()))).await;
+    done(new.node(), set("caught.up", "1")).await;
+    // The leader promotes learners in the order of their ids, so it has passed over the first one.
+    let folder = cluster.root.path().join("node-5");
+    let mut later = TestNode { id: 5, folder, address: None, replica: None };
+    later.start(later.options(Mode::Join(cluster.addresses()))).await;
+    let votes = |id| new.node().voters().contains(&NodeId(id));
+    eventually("a node at another address votes", async || votes(5).then_some(())).await;
+    assert_eq!((votes(3), votes(4), new.node().predecessor()), (true, false, Some(NodeId(3))));
+
+    // The voter still has its data, and returns at another address.
+    cluster.restart(2).await;
+    eventually("both vote", async || (votes(3) && votes(4)).then_some(())).await;
 }
 
 /// Forwards connections to a node, limiting each connection to `pace` bytes per millisecond.

@@ -4,6 +4,7 @@ use anyhow::{Result, ensure};
 use orc_tests::{
     Cluster, Options, binary,
     machines::clock::{self, Clocks},
+    until,
 };
 use serde_json::Value;
 use tokio::process::Command;
@@ -43,6 +44,25 @@ async fn the_doctor_finds_open_access_stopped_nodes_and_a_lost_majority() -> Res
     let (code, problems) = doctor(&cluster, &[]).await?;
     ensure!(code == Some(1) && has(&problems, "error leader"), "{code:?} {problems:?}");
     Ok(())
+}
+
+#[tokio::test]
+async fn a_node_at_the_address_of_a_voter_is_unready_until_that_voter_is_removed() -> Result<()> {
+    let mut cluster = Cluster::start("doctor-address", 3, Options::default()).await?;
+    cluster.kill_node(3)?;
+    let new = cluster.replace_node(3)?;
+    let client = cluster.client_of(new)?;
+    until("the new node serves calls", async || Ok(client.state().set("key", 1).await.is_ok())).await?;
+    let (status, reason) = client.probe("/readyz").await?;
+    ensure!(status == 503 && reason.contains("orc cluster remove node-3"), "{status} {reason}");
+    let (_, problems) = doctor(&cluster, &[]).await?;
+    let about_nodes: Vec<&String> = problems.iter().filter(|problem| problem.contains("node-4")).collect();
+    let expected = "error members: node-3 does not answer, and node-4 has its address";
+    ensure!(matches!(about_nodes[..], [only] if only.starts_with(expected)), "{problems:?}");
+
+    cluster.remove_node(3).await?;
+    cluster.ready(new).await?;
+    cluster.voters(3).await
 }
 
 #[tokio::test]
