@@ -48,7 +48,7 @@ pub async fn readyz(gateway: Arc<Gateway>, call: Call) -> Answered {
         );
     }
     let progress = gateway.cluster.replica().progress().await;
-    let reasons = gateway.health().readiness_failures(&progress, gateway.room());
+    let reasons = gateway.health().readiness_failures(&progress);
     match reasons.is_empty() {
         true => Ok(Reply::bytes(TEXT, Bytes::from_static(b"ready\n"))),
         false => refuse(codes::NOT_READY, reasons.join("; ")),

@@ -445,7 +445,11 @@ impl Reader<'_> {
                 run: self.size("artifacts.bytes-per-run", default.limits.run, "1KiB", most),
                 caches: self.size("artifacts.cache-bytes", default.limits.caches, "0", most),
             },
-            node_bytes: self.size("artifacts.bytes-per-node", default.node_bytes, "0", most),
+            node_bytes: self
+                .layers
+                .get("artifacts.bytes-per-node")
+                .is_some()
+                .then(|| self.size("artifacts.bytes-per-node", 0, "0", most)),
             age_max: Some(self.duration("artifacts.age", Duration::ZERO)).filter(|age| !age.is_zero()),
             repair_after: self.duration_from(
                 "artifacts.repair-after",

@@ -40,7 +40,7 @@ fn nearly_full(store: &ArtifactStore, files: &[Arc<Artifact>]) -> Vec<u64> {
             *used.entry(*node).or_default() += file.blob_bytes();
         }
     }
-    let threshold = store.settings.node_bytes / 100 * NEARLY_FULL_PERCENT;
+    let threshold = store.disk.bytes_max() / 100 * NEARLY_FULL_PERCENT;
     used.retain(|node, bytes| {
         threshold > 0 && *bytes >= threshold && store.cluster.replica().is_member(*node)
     });

@@ -20,6 +20,9 @@ use tokio::sync::watch;
 use super::error::CopyError;
 use crate::health::DiskSpace;
 
+/// The default limit on a large disk.
+const DEFAULT_BYTES_MAX: u64 = 100 << 30;
+
 /// The number of content bytes in a block. Only the last block is shorter. This is part of the file format.
 pub(super) const BLOCK: usize = 256 << 10;
 pub(super) const CHECKSUM: usize = 4;
@@ -58,7 +61,7 @@ fn verify(index: u64, block: &[u8]) -> Result<(), CopyError> {
 
 pub(super) struct Disk {
     folder: PathBuf,
-    bytes_max: u64,
+    configured_bytes_max: Option<u64>,
     room: watch::Receiver<DiskSpace>,
     files: Mutex<Files>,
 }
@@ -106,7 +109,7 @@ impl Disk {
     /// The folder is created together with the first copy.
     pub(super) fn open(
         folder: PathBuf,
-        bytes_max: u64,
+        configured_bytes_max: Option<u64>,
         room: watch::Receiver<DiskSpace>,
     ) -> io::Result<Disk> {
         let mut files = Files::default();
@@ -123,7 +126,7 @@ impl Disk {
                 fs::remove_file(entry.path())?;
             }
         }
-        Ok(Disk { folder, bytes_max, room, files: Mutex::new(files) })
+        Ok(Disk { folder, configured_bytes_max, room, files: Mutex::new(files) })
     }
 
     /// Starts a copy, and reserves space for its announced length.
@@ -133,10 +136,10 @@ impl Disk {
         let file = Arc::new(File::create(self.part_path(id))?);
         let mut files = self.files.lock();
         // A copy that replaces a damaged one needs the additional space only briefly.
-        if files.used().saturating_add(announced) > self.bytes_max && !files.whole.contains_key(&id) {
+        if files.used().saturating_add(announced) > self.bytes_max() && !files.whole.contains_key(&id) {
             drop(files);
             self.discard(id)?;
-            return Err(CopyError::OverLimit(self.bytes_max));
+            return Err(CopyError::OverLimit(self.bytes_max()));
         }
         files.parts.insert(id, Part { file, announced, estimated: 0, written: 0, touched: Instant::now() });
         Ok(())
@@ -167,8 +170,8 @@ impl Disk {
             let used = files.used();
             let part = files.parts.get_mut(&id).ok_or(CopyError::Missing)?;
             let unreserved = (part.written + length).saturating_sub(part.announced.max(part.written));
-            if unreserved > 0 && used + unreserved > self.bytes_max {
-                return Err(CopyError::OverLimit(self.bytes_max));
+            if unreserved > 0 && used + unreserved > self.bytes_max() {
+                return Err(CopyError::OverLimit(self.bytes_max()));
             }
             (part.written, part.touched) = (part.written + length, Instant::now());
             part.file.clone()
@@ -284,10 +287,19 @@ impl Disk {
             .collect()
     }
 
+    /// The limit for all copies. The default follows a disk that is enlarged, and leaves a third of it for the state,
+    /// the backups and the reserve.
+    pub(super) fn bytes_max(&self) -> u64 {
+        self.configured_bytes_max.unwrap_or_else(|| match *self.room.borrow() {
+            room if room.is_known() => DEFAULT_BYTES_MAX.min(room.total / 3 * 2),
+            _ => DEFAULT_BYTES_MAX,
+        })
+    }
+
     /// The bytes that further copies may take. It is negative if the node is beyond a limit.
     pub(super) fn room(&self) -> Result<i64, CopyError> {
         self.create_folder()?;
-        Ok(self.free_space()?.min(difference(self.bytes_max, self.used())))
+        Ok(self.free_space()?.min(difference(self.bytes_max(), self.used())))
     }
 
     fn create_folder(&self) -> io::Result<()> {
@@ -340,7 +352,8 @@ mod tests {
     #[test]
     fn parallel_uploads_do_not_count_on_the_same_free_space() {
         let folder = tempfile::tempdir().unwrap();
-        let disk = Disk::open(folder.path().to_owned(), 10, watch::channel(DiskSpace::default()).1).unwrap();
+        let disk =
+            Disk::open(folder.path().to_owned(), Some(10), watch::channel(DiskSpace::default()).1).unwrap();
         let [one, two] = [1, 2].map(|number| ArtifactId(uuid::Uuid::from_u128(number)));
         disk.create_if_free(one, 7).unwrap();
         disk.write(one, 0, &seal(0, "four".into())).unwrap();
@@ -354,7 +367,7 @@ mod tests {
     fn a_restart_keeps_complete_copies_and_the_disk_guard_refuses_new_ones() {
         let folder = tempfile::tempdir().unwrap();
         let (guard, room) = watch::channel(DiskSpace::default());
-        let open = || Disk::open(folder.path().to_owned(), 10, room.clone()).unwrap();
+        let open = || Disk::open(folder.path().to_owned(), Some(10), room.clone()).unwrap();
         let [one, two, three] = [1, 2, 3].map(|number| ArtifactId(uuid::Uuid::from_u128(number)));
         let (disk, block) = (open(), seal(0, "four".into()));
         disk.create(one, 0).unwrap();
@@ -375,5 +388,17 @@ mod tests {
         disk.set_aside(one).unwrap();
         let disk = open();
         assert_eq!((disk.has(one), disk.used(), disk.copies(Bound::Unbounded, 9)), (false, 4, vec![one]));
+    }
+
+    #[test]
+    fn the_default_limit_follows_the_size_of_the_disk() {
+        let folder = tempfile::tempdir().unwrap();
+        let (sender, room) = watch::channel(DiskSpace::default());
+        let open = |configured| Disk::open(folder.path().to_owned(), configured, room.clone()).unwrap();
+        let (default, configured) = (open(None), open(Some(200 << 30)));
+        for (total, expected) in [(0, 100), (48, 32), (96, 64), (1_000, 100)] {
+            sender.send_modify(|room| room.total = total << 30);
+            assert_eq!((default.bytes_max() >> 30, configured.bytes_max() >> 30), (expected, 200));
+        }
     }
 }

@@ -50,7 +50,7 @@ pub(super) async fn make_room(
     blob: ArtifactId,
     need: Need,
 ) -> Result<bool, CopyError> {
-    if need.now > store.settings.node_bytes {
+    if need.now > store.disk.bytes_max() {
         return Ok(false);
     }
     let _evicting = store.evicting.lock().await;

@@ -47,8 +47,8 @@ pub struct ArtifactSettings {
     /// If set, new files go to this object store instead of the nodes' disks.
     pub bucket: Option<BucketAddress>,
     pub limits: ArtifactLimits,
-    /// The maximum total size of the copies on this node.
-    pub node_bytes: u64,
+    /// The maximum total size of the copies on this node. `None` selects a default that fits the size of the disk.
+    pub node_bytes: Option<u64>,
     /// If set, the artifacts of ended runs expire at this age.
     pub age_max: Option<Duration>,
     /// The copies on a node are replaced after the node has been silent for this long.
@@ -63,7 +63,7 @@ impl Default for ArtifactSettings {
         ArtifactSettings {
             bucket: None,
             limits,
-            node_bytes: 100 << 30,
+            node_bytes: None,
             age_max: None,
             repair_after: Duration::from_secs(120),
             verify_interval: Duration::from_secs(24 * 3_600),

@@ -24,7 +24,7 @@ const POSTGRES_LAG_MAX: Duration = Duration::from_secs(60);
 /// The maximum number of components listed in a message.
 const NAMED_MAX: usize = 5;
 
-/// The name of the check for free disk space. Its result also decides whether the node is ready.
+/// The name of the check for free disk space. A node that cannot measure it is not ready.
 pub const DISK_SPACE: &str = "diskSpace";
 /// The name of the check for disk latency. Its result also decides whether the node is ready.
 pub const DISK_LATENCY: &str = "diskLatency";

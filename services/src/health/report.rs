@@ -5,10 +5,7 @@ use orc_domain::Timestamp;
 use orc_raft::status::Progress;
 
 use crate::{
-    health::{
-        DiskSpace, Stage,
-        checks::{DISK_LATENCY, DISK_SPACE, apply_lag},
-    },
+    health::checks::{DISK_LATENCY, DISK_SPACE, apply_lag},
     render,
 };
 
@@ -29,9 +26,9 @@ impl Report {
         self.checks.iter().filter(|check| !check.is_ok)
     }
 
-    /// Returns the reasons why callers should use another node. A slow disk is not such a reason: the node still
-    /// works, and the other nodes' disks may be just as slow.
-    pub fn readiness_failures(&self, progress: &Progress, room: Option<DiskSpace>) -> Vec<String> {
+    /// Returns the reasons why callers should use another node. A slow or nearly full disk is not such a reason:
+    /// the node still works, and the other nodes' disks are probably just as slow or full.
+    pub fn readiness_failures(&self, progress: &Progress) -> Vec<String> {
         let cannot_write = |check: &&Check| {
             [DISK_SPACE, DISK_LATENCY].contains(&check.name.as_str()) && check.measured.is_none()
         };
@@ -40,10 +37,7 @@ impl Report {
         // consensus has its own health check, and `Replica::ready` reports a missing leader.
         let lags = Some(&behind).filter(|check| !check.is_ok && check.measured.is_some());
         let failed = lags.into_iter().chain(self.unhealthy().filter(cannot_write));
-        // The report may be outdated, so also check the latest measurement of free disk space.
-        let tight = room.filter(|room| room.stage() != Stage::Plenty);
-        let tight = tight.map(|room| format!("{DISK_SPACE}: {room}: new work is refused"));
-        failed.map(|check| format!("{}: {}", check.name, check.message)).chain(tight).collect()
+        failed.map(|check| format!("{}: {}", check.name, check.message)).collect()
     }
 
     pub fn show(&self) -> HealthStatus {

@@ -115,6 +115,7 @@ async fn a_node_with_a_full_disk_rejects_work_then_exits_and_recovers() -> Resul
         .and_then(|error| error.problem().cloned())
         .context("the request is rejected")?;
     ensure!((refused.status, refused.executed) == (507, Some(false)), "{refused:?}");
+    ensure!(cluster.is_ready(id).await, "a load balancer would hide the node, and with it the deletions");
     // Work in progress can still complete, and data can still be deleted.
     fs::write(&gate, "")?;
     ensure!(run.wait().timeout(Duration::from_secs(30)).await.is_ok(), "the run completes");

@@ -24,7 +24,7 @@ pub fn system() -> Area {
             .about(
                 "A node that is not ready answers 503. With access on, only a caller with a token sees why.",
             )
-            .text("text/plain", "A leader is known, and the node is up to date and takes new work."),
+            .text("text/plain", "The node can call the leader, and is up to date."),
         get(METRICS, "getMetrics", "Get the metrics")
             .text("text/plain", "The [metrics](/docs/reference/metrics) of this node, for Prometheus.")
             .fails(&[404]),
