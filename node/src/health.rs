@@ -132,6 +132,7 @@ impl Monitor {
         let mut found = vec![
             leader,
             checks::apply_lag(&progress),
+            checks::clock(self.cluster.replica().wall_time(), self.cluster.now()),
             checks::disk_latency(&probed, self.limits.sync),
             checks::disk_space(&probed),
             checks::memory(&self.memory.borrow()),

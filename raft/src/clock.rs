@@ -181,6 +181,10 @@ fn next(reported: ReportedTime, at: Duration, estimated_time: Duration, wall: Du
     advanced + wall.saturating_sub(advanced).min(at.saturating_sub(reported.at) / CATCH_UP_DIVISOR)
 }
 
+pub(crate) fn wall_time() -> Timestamp {
+    timestamp(wall_clock())
+}
+
 fn timestamp(time: Duration) -> Timestamp {
     Timestamp(u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
 }

@@ -327,6 +327,7 @@ fn fix_of_health_check(name: &str) -> &'static str {
         "diskLatency" => "move the data folder to a faster disk, or raise the election timeouts",
         "memory" => "add memory, or reduce the live work",
         "applyLag" => "reduce the load, or give the node more processor time",
+        "clock" => "compare that wall clock with a trusted one; the page `operations/clocks` has the steps",
         "tls" => "replace the files of tls.cert and tls.key",
         "postgres" => "check the database and postgres.url",
         "heartbeats" => "check the network between this node and its workers",

@@ -7,8 +7,9 @@ use serde_json::{Value, json};
 
 use crate::node::{Answer, server, shared, start, until};
 
-const CHECKS: [&str; 13] = [
+const CHECKS: [&str; 14] = [
     "applyLag",
+    "clock",
     "componentCoordinator",
     "diskLatency",
     "diskSpace",

@@ -177,6 +177,11 @@ impl Replica {
         self.inner.core.clock.now()
     }
 
+    /// The wall clock of this node, for times that other systems verify.
+    pub fn wall_time(&self) -> Timestamp {
+        crate::clock::wall_time()
+    }
+
     /// How long this node has been running since it started or was last suspended. A peer's silence can be
     /// measured only within this period.
     pub fn awake_for(&self) -> Duration {

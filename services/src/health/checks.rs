@@ -4,9 +4,10 @@
 use std::time::Duration;
 
 use orc_actors::{ActorHealth, HealthReport, Heartbeats, NoAnswer};
-use orc_domain::NodeId;
+use orc_domain::{NodeId, Timestamp};
 use orc_raft::{replica::Leadership, status::Progress};
 use orc_runtime::jobs::JobHealth;
+use orc_workflow::definition::duration::format_duration;
 
 use crate::health::{
     disk::DiskProbe,
@@ -21,6 +22,8 @@ use crate::health::{
 pub const APPLY_LAG_MAX: u64 = 1_000;
 /// The maximum age of an event that has yet to be written to PostgreSQL.
 const POSTGRES_LAG_MAX: Duration = Duration::from_secs(60);
+/// A smaller difference between the wall clock and the cluster time shifts schedules only a little.
+const CLOCK_DIFFERENCE_MAX: Duration = Duration::from_secs(60);
 /// The maximum number of components listed in a message.
 const NAMED_MAX: usize = 5;
 
@@ -47,6 +50,26 @@ pub fn nodes(silent: &[NodeId], within: Duration) -> Check {
         count => format!("{count} did not answer for {within:?}: {}", names.join(", ")),
     };
     Subject::new("nodes", 0, "nodes").at_most(silent.len() as u64, message)
+}
+
+/// Checks that this node's wall clock agrees with the cluster time. The node cannot know which of them is right.
+pub fn clock(wall: Timestamp, cluster: Timestamp) -> Check {
+    let difference = Duration::from_secs(wall.0.abs_diff(cluster.0).saturating_add(500) / 1_000);
+    let time = format_duration(difference);
+    let message = if difference <= CLOCK_DIFFERENCE_MAX {
+        format!("the wall clock and the cluster's time differ by {} s", difference.as_secs())
+    } else if wall > cluster {
+        format!(
+            "the wall clock of this node is {time} ahead of the cluster's time: correct it; \
+             if it is right, as after a machine has slept, stop all nodes and start them again"
+        )
+    } else {
+        format!(
+            "the wall clock of this node is {time} behind the cluster's time: correct it; \
+             if it is right, keep all nodes stopped for that long"
+        )
+    };
+    Subject::new("clock", CLOCK_DIFFERENCE_MAX.as_secs(), "s").at_most(difference.as_secs(), message)
 }
 
 /// Checks the projection into PostgreSQL. `error` is the reason why its last attempt failed.
@@ -219,6 +242,14 @@ mod tests {
         check(&leader(None, 3 * SECOND, 3 * SECOND), false, None, "no leader");
         let headless = Leadership { leader: None, ..known };
         check(&leader(Some(headless), SECOND, 3 * SECOND), false, None, "no leader");
+    }
+
+    #[test]
+    fn the_clock_check_names_the_direction_of_a_large_difference() {
+        let (early, late) = (Timestamp(1_000), Timestamp(7_201_000));
+        check(&clock(early + 60 * SECOND, early), true, Some(60), "60 s");
+        check(&clock(late, early), false, Some(7_200), "2h 00m ahead");
+        check(&clock(early, late), false, Some(7_200), "2h 00m behind");
     }
 
     #[test]

@@ -34,7 +34,9 @@ pub(crate) async fn issue(cluster: &Cluster, run: RunId, task: &Task) -> Result<
     let setting = read(cluster);
     let (issuer, now, id) = (active(&setting)?, cluster.now(), Uuid::new_v4().to_string());
     let deadline = task.assignment.as_ref().ok_or(NoIdentity::Ended)?.deadline;
-    let [issued_at, expires_at] = [now, deadline.min(now + LIFETIME_MAX)].map(|time| time.0 / 1_000);
+    // A verifier compares these times with its wall clock, from which the cluster time may differ by hours.
+    let (wall, lifetime) = (cluster.replica().wall_time(), deadline.since(now).min(LIFETIME_MAX));
+    let [issued_at, expires_at] = [wall, wall + lifetime].map(|time| time.0 / 1_000);
     let mut claims = json!({
         "iss": issuer.url, "sub": subject, "aud": audience, "jti": id,
         "iat": issued_at, "nbf": issued_at.saturating_sub(EARLY_SECONDS), "exp": expires_at,

@@ -10,7 +10,7 @@ use orc_runtime::simulation;
 use turmoil::Sim;
 
 use crate::{
-    harness::{Harness, Phase, Replacement},
+    harness::{Harness, Phase, Replacement, SLEEP},
     kinds::{ALL, Kind, link, lose},
     nodes::{self, Nodes, host},
     power,
@@ -98,6 +98,9 @@ impl Faults {
     pub fn advance(&mut self, sim: &mut Sim<'_>) -> Result<()> {
         let now = sim.elapsed();
         self.advance_membership_change(sim, now)?;
+        if self.harness.slept_at.get().is_some() {
+            self.nodes.skew(1, SLEEP.as_millis() as i64);
+        }
         match self.harness.phase() {
             Phase::Faults => {
                 let ends = *self.ends.get_or_insert(now + self.lasts);

@@ -25,6 +25,8 @@ use crate::{
     streams::Streams,
 };
 
+/// How long the host of a virtual machine sleeps.
+pub const SLEEP: Duration = Duration::from_secs(2 * 3_600);
 const TRIES_MAX: u32 = 200;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
@@ -109,6 +111,8 @@ pub struct Harness {
     pub is_secured: Cell<bool>,
     /// Whether the only node must be replaced from its backup before the next step.
     pub is_restore_due: Cell<bool>,
+    /// When the wall clock of the only node jumped ahead by [`SLEEP`], while its monotonic clock did not.
+    pub slept_at: Cell<Option<Duration>>,
     /// How often the seed has reached the cases that its result names.
     pub cases: RefCell<Vec<(usize, &'static str)>>,
     pub artifacts: Artifacts,
@@ -144,6 +148,7 @@ impl Harness {
             has_newest_rules: Cell::default(),
             is_secured: Cell::default(),
             is_restore_due: Cell::default(),
+            slept_at: Cell::default(),
             artifacts: Artifacts::default(),
             limits: Limits::default(),
             streams: Streams::default(),

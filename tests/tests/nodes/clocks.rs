@@ -1,4 +1,4 @@
-//! Restarts a whole cluster while one of its nodes has a wrong wall clock.
+//! Tests clusters whose wall clocks differ from the cluster time.
 
 use anyhow::{Context, Result, ensure};
 use orc_tests::{
@@ -36,4 +36,22 @@ async fn one_wrong_clock_does_not_lose_the_time_of_an_outage() -> Result<()> {
     until("the time catches up", async || Ok(cluster_time(&cluster).await? >= before + OUTAGE_SECONDS))
         .await?;
     Ok(())
+}
+
+#[tokio::test]
+async fn the_status_shows_that_a_machine_has_slept() -> Result<()> {
+    if !orc_tests::needs::met(clock::available(), "libfaketime") {
+        return Ok(());
+    }
+    let arguments = vec!["--set=cluster.healthCheckInterval=100ms".to_owned()];
+    let mut cluster =
+        Cluster::start("slept", 1, Options { clocks: Clocks::Wall, arguments, ..Options::default() }).await?;
+    cluster.set_clock(1, 2 * 3_600 + 30)?;
+    let mut status = tokio::process::Command::new(orc_tests::binary()?);
+    status.args(["status", "--addr", &cluster.url(1)]);
+    until("the status names the difference and its remedy", async || {
+        let text = String::from_utf8(status.output().await?.stdout)?;
+        Ok(text.contains("2h 00m ahead of the cluster's time") && text.contains("stop all nodes"))
+    })
+    .await
 }

@@ -1,6 +1,9 @@
 //! Some repositories deploy on reserved workers, with identity tokens. The checks take the place of a cloud.
 
-use std::{rc::Rc, time::Duration};
+use std::{
+    rc::Rc,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use aws_lc_rs::signature::{RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents};
@@ -12,7 +15,12 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::{World, files::File, git::sha, laws::Laws, record::Execution, repository::Repository, scripts};
-use crate::{harness::Harness, http::ApiRequest, session::SessionWorker};
+use crate::{
+    harness::{Harness, SLEEP},
+    http::ApiRequest,
+    session::SessionWorker,
+    system::elapsed,
+};
 
 pub const AUDIENCE: &str = "cloud";
 const ISSUER: &str = "https://id.example.test";
@@ -81,6 +89,28 @@ pub(super) async fn check(world: &World, confirmed: &[String], rng: &mut Rng) ->
     let records = world.records.borrow();
     let mut all = records.iter().flat_map(|record| &record.executions);
     ensure!(all.any(|one| one.identity_token.is_some()), "no deployment got an identity token");
+    check_times(&world.harness, records.iter().flat_map(|record| &record.executions), &keys)
+}
+
+/// After a sleep, the cluster time is behind the wall clock that a verifier shares with the node.
+fn check_times<'a>(
+    harness: &Harness,
+    all: impl Iterator<Item = &'a Execution>,
+    keys: &[JsonWebKey],
+) -> Result<()> {
+    let Some(slept_at) = harness.slept_at.get() else { return Ok(()) };
+    let (start, mut count) = (SystemTime::now().duration_since(UNIX_EPOCH)? - elapsed(), 0);
+    // A token that was on its way during the sleep has rightly expired.
+    for Execution { at, run, identity_token, .. } in
+        all.filter(|one| one.at > slept_at + Duration::from_secs(1))
+    {
+        let Some(token) = identity_token else { continue };
+        let (claims, now) = (verify(token, keys)?, Some((start + *at + SLEEP).as_secs()));
+        let is_valid = (claims["nbf"].as_u64()..claims["exp"].as_u64()).contains(&now);
+        ensure!(is_valid, "the identity token of {run} is not valid at {now:?}: {claims}");
+        count += 1;
+    }
+    harness.cases.borrow_mut().push((count, "identity tokens after a sleep"));
     Ok(())
 }
 

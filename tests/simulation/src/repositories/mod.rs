@@ -97,13 +97,16 @@ pub fn count(is_calm: bool) -> usize {
     if is_calm { CALM_COUNT } else { COUNT }
 }
 
-/// Starts the faults of the cluster, or restores a single node from a backup, or leaves that node alone.
+/// Starts the faults of the cluster, or restores a single node from a backup, or lets that node's machine sleep.
 async fn disturb(world: &World, mut rng: Rng) -> Result<()> {
     let harness = &world.harness;
     sleep(Duration::from_secs(rng.u64(5..40))).await;
     match rng.u32(..3) {
         0 if harness.nodes == 1 => return restore::restore(world, &mut rng).await,
-        1 if harness.nodes == 1 => return Ok(()),
+        1 if harness.nodes == 1 => {
+            harness.slept_at.set(turmoil::sim_elapsed());
+            return Ok(());
+        }
         _ => {}
     }
     world.records.borrow_mut().iter_mut().for_each(|record| record.had_faults = true);
