@@ -1,5 +1,6 @@
 import type { Page } from 'playwright-core';
 import { expect, onTestFinished, test } from 'vitest';
+import { expectAccessible } from './support/checks';
 import { Dashboard } from './support/dashboard';
 import { SeparateHosts } from './support/separate-hosts';
 import { runAgain } from './support/steps';
@@ -64,6 +65,32 @@ test('a page says that no node answers, and recovers by itself', async () => {
   await streamNode(page);
   await dashboard.call('POST', `/runs/${runId}/cancel`);
   await expect.poll(() => page.title(), BY_EVENT).toMatch(/^Cancelled/);
+});
+
+test('no page shows old health as current after the majority is lost', async () => {
+  const dashboard = await start(new Dashboard(), 3);
+  const leader = await dashboard.cluster.leader();
+  await dashboard.run({ definition: TWO_GATES }, 'waiting');
+  const page = await dashboard.open('', { node: leader.url[0] });
+  const badge = () => page.getByTestId('page-status').innerText();
+  await expect.poll(badge).toBe('Healthy');
+  const others = [...dashboard.cluster.nodes.values()].filter(({ pid }) => pid !== leader.pid);
+  const signalOthers = (signal: string) => others.map(({ pid }) => process.kill(pid, signal));
+  onTestFinished(() => void signalOthers('SIGCONT'));
+  signalOthers('SIGSTOP');
+
+  await expect.poll(badge).toBe('Unknown');
+  await page.getByRole('link', { name: 'Leader Unknown' }).waitFor();
+  await page.getByTestId('outdated').waitFor();
+  await page.getByText('The data below may be outdated').waitFor();
+  await expectAccessible(page, 'overview-no-majority');
+  await page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: 'Workflows' }).click();
+  await page.getByText('Waiting for the cluster…').waitFor();
+  await page.getByText('With 1 of 3 voters up, the cluster has no majority').waitFor();
+
+  signalOthers('SIGCONT');
+  await page.getByText('The data below may be outdated').waitFor({ state: 'detached' });
+  await page.getByTestId('outdated').waitFor({ state: 'detached' });
 });
 
 test('a tab has one stream, whichever views it shows', async () => {

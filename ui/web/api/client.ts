@@ -3,7 +3,16 @@
 import { signal } from '@preact/signals';
 import { setClockFrom } from './clock';
 import { isObject, parseJson } from './json';
-import { backOff, currentNode, HOME_NODE, leaveNode, nodeAnswered, nodeIsSilent, usableNodes } from './nodes';
+import {
+  backOff,
+  currentNode,
+  HOME_NODE,
+  leaveNode,
+  nodeAnswered,
+  nodeIsSilent,
+  noteLeader,
+  usableNodes,
+} from './nodes';
 import type { Answer, Api, Method, Options, Route } from './types';
 
 /** How long a node may take to begin its answer. */
@@ -141,6 +150,7 @@ export async function send(
     // Without `no-store`, a browser holds a request back while an equal one is open in another tab.
     const response = await fetch(url, { ...init, signal, credentials: 'include', cache: 'no-store' });
     setClockFrom(response);
+    if (response.headers.has('orc-node')) noteLeader(response.headers.has('orc-leader'));
     if (!response.ok) throw await refusal(response);
     nodeAnswered(node);
     return response;

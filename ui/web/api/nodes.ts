@@ -1,6 +1,6 @@
 // The nodes that this page may call: the one that served it, and the members that this node named.
 
-import { signal } from '@preact/signals';
+import { computed, signal } from '@preact/signals';
 
 const named = document.querySelector<HTMLMetaElement>('meta[name=orc-nodes]')?.content ?? '';
 
@@ -18,7 +18,17 @@ export const currentNode = signal(HOME_NODE);
 /** When a node last answered, if no node answers now. */
 export const offlineSince = signal<number | undefined>(undefined);
 
+/** When an answer last named a leader, if the page has searched for one for longer than an election. */
+export const leaderlessSince = signal<number | undefined>(undefined);
+
+/** The data on the page may have changed after this time. */
+export const outdatedSince = computed(() => leaderlessSince.value ?? offlineSince.value);
+
+const ELECTION_MAX_MS = 3000;
+
+let election: number | undefined;
 let lastAnswerAt = Date.now();
+let lastLeaderAt = Date.now();
 const silent = new Set<string>();
 
 /** Only one host has the cookie of a sign-in through a provider. */
@@ -34,8 +44,22 @@ export function nodeAnswered(node: string): void {
   offlineSince.value = undefined;
 }
 
+/** Records whether a call has reached a node that knows a leader. */
+export function noteLeader(isKnown: boolean): void {
+  if (isKnown) {
+    lastLeaderAt = Date.now();
+    clearTimeout(election);
+    election = leaderlessSince.value = undefined;
+    return;
+  }
+  election ??= window.setTimeout(() => {
+    leaderlessSince.value = lastLeaderAt;
+  }, ELECTION_MAX_MS);
+}
+
 export function nodeIsSilent(node: string): void {
   silent.add(node);
+  noteLeader(false);
   if (usableNodes.every((usable) => silent.has(usable))) offlineSince.value = lastAnswerAt;
   leaveNode(node);
 }

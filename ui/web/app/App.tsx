@@ -1,15 +1,14 @@
 import { useEffect, useErrorBoundary, useRef } from 'preact/hooks';
 import { isSignedOut } from '../api/client';
-import { offlineSince } from '../api/nodes';
 import { useLoad } from '../api/query';
 import { identity, loadIdentity } from '../api/session';
 import { closeDialog, DialogHost } from '../kit/Dialog';
 import { PageHeader } from '../kit/Layout';
-import { ErrorNotice, Loaded, Notice } from '../kit/Notice';
-import { Time } from '../kit/Time';
+import { ErrorNotice, Loaded } from '../kit/Notice';
 import { Toasts } from '../kit/Toasts';
 import { address, link, segments } from './location';
 import { Navigation } from './Navigation';
+import { Outage } from './Outage';
 import { PublicRun } from './PublicRun';
 import { VIEWS } from './routes';
 import { SignIn } from './SignIn';
@@ -35,12 +34,7 @@ export function App() {
     <div class="shell">
       <Navigation onSkip={() => main.current?.focus()} />
       <main ref={main} class="stack" tabIndex={-1}>
-        {offlineSince.value && (
-          <Notice tone="warn">
-            No node answers. The last answer came <Time at={offlineSince.value} />. This page continues by
-            itself.
-          </Notice>
-        )}
+        <Outage />
         {identity.value ? <View key={pathname} /> : <Loaded query={caller}>{() => null}</Loaded>}
       </main>
       <DialogHost />

@@ -1,5 +1,6 @@
 import { useEffect, useState } from 'preact/hooks';
 import { isLive } from '../api/live';
+import { offlineSince } from '../api/nodes';
 import { useQuery } from '../api/query';
 import { identity, may } from '../api/session';
 import type { Api } from '../api/types';
@@ -13,9 +14,10 @@ import { allowedSections, startPath } from './sections';
 
 export function Navigation({ onSkip }: { onSkip: () => void }) {
   // This call also notices a node that has fallen silent, long before the stream would.
-  const status = useQuery('/status', may('read') && { query: { consistency: 'stale' } }, {
+  const last = useQuery('/status', may('read') && { query: { consistency: 'stale' } }, {
     everyMs: 5000,
   }).data;
+  const status = offlineSince.value ? undefined : last;
   const counts = status ? countsOf(status) : {};
   const caller = identity.value;
   return (

@@ -3,6 +3,7 @@ import { useQuery } from '../api/query';
 import { DialogHost } from '../kit/Dialog';
 import { Toasts } from '../kit/Toasts';
 import { Run } from '../views/run/Run';
+import { Outage } from './Outage';
 import { SignIn } from './SignIn';
 
 /** Shows a run without a session if its repository is public, and the sign-in otherwise. */
@@ -20,6 +21,7 @@ export function PublicRun({ id }: { id: string }) {
             Sign in
           </button>
         </div>
+        <Outage />
         <Run id={id} />
       </main>
       <DialogHost />

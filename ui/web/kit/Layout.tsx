@@ -2,15 +2,19 @@
 
 import type { ComponentChildren } from 'preact';
 import { useEffect } from 'preact/hooks';
+import { outdatedSince } from '../api/nodes';
 import { link, linkHere, param } from '../app/location';
 import { words } from '../format/text';
 import { Status } from './Status';
+import { Time } from './Time';
 
 interface HeaderProps {
   title: string;
   /** The list that this view belongs to, such as `runs`. */
   parent?: string;
   status?: string;
+  /** Since when the view's data has not been refreshed. By default, the start of an outage. */
+  outdatedAt?: number | false;
   /** Shown after the title, such as an id. */
   details?: ComponentChildren;
   /** The actions of the view. */
@@ -18,7 +22,8 @@ interface HeaderProps {
 }
 
 /** The heading of a view. It also sets the title of the tab. */
-export function PageHeader({ title, parent, status, details, children }: HeaderProps) {
+export function PageHeader({ title, parent, status, outdatedAt, details, children }: HeaderProps) {
+  const since = outdatedAt ?? outdatedSince.value;
   useEffect(() => {
     document.title = [status && words(status), title, 'orc'].filter(Boolean).join(' · ');
   }, [title, status]);
@@ -37,6 +42,11 @@ export function PageHeader({ title, parent, status, details, children }: HeaderP
           </span>
         )}
         {details}
+        {since && (
+          <span class="status tone-warn" data-testid="outdated">
+            Last updated <Time at={since} />
+          </span>
+        )}
       </div>
       <div class="row">{children}</div>
     </div>

@@ -1,5 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import { ApiError } from '../api/client';
+import { outdatedSince } from '../api/nodes';
 import type { Query } from '../api/query';
 import { capitalized } from '../format/text';
 import { StatusIcon } from './Status';
@@ -70,11 +71,15 @@ export function Loaded<T>({
   children: (data: T) => ComponentChildren;
 }) {
   const { data, error } = query;
+  // The page already has one notice about an outage.
+  const isOutage = outdatedSince.value !== undefined;
+  const showsError =
+    error !== undefined && !(isOutage && error instanceof ApiError && error.problem.retryable);
+  const placeholder = isOutage ? <p class="empty">Waiting for the cluster…</p> : <Loading />;
   return (
     <>
-      {error !== undefined && <ErrorNotice error={error} />}
-      {data !== undefined && children(data)}
-      {data === undefined && error === undefined && <Loading />}
+      {showsError && <ErrorNotice error={error} />}
+      {data !== undefined ? children(data) : !showsError && placeholder}
     </>
   );
 }

@@ -1,3 +1,4 @@
+import { offlineSince } from '../../api/nodes';
 import { useLoad } from '../../api/query';
 import { loadDialogs } from '../../app/deferred';
 import { counted, duration } from '../../format/text';
@@ -26,15 +27,21 @@ export function Cluster() {
   const seen = query.data;
   const terms = useTerms(seen);
   const tab = currentTab(TABS);
+  const isCurrent = !offlineSince.value && query.error === undefined;
   return (
     <>
-      <PageHeader title="Cluster" status={seen && conditionOf(seen)} details={seen && <SeenBy seen={seen} />}>
+      <PageHeader
+        title="Cluster"
+        status={seen && (isCurrent ? conditionOf(seen) : 'unknown')}
+        outdatedAt={!isCurrent && seen?.at}
+        details={seen && <SeenBy seen={seen} />}
+      >
         {seen && <Actions seen={seen} />}
       </PageHeader>
       <Loaded query={query}>
         {(seen) => (
           <>
-            <Summary seen={seen} />
+            {isCurrent && <Summary seen={seen} />}
             <Tabs tabs={TABS} label="Cluster" />
             {tab === 'nodes' && (
               <>

@@ -13,7 +13,8 @@ import { periodOf, totalsOf } from './totals';
 /** Tasks cause too many events to follow them here. */
 const OFTEN = { everyMs: 5000 };
 
-export function Figures({ status: { components, cluster } }: { status: Api<'Status'> }) {
+export function Figures({ status, isCurrent }: { status: Api<'Status'>; isCurrent: boolean }) {
+  const { components, cluster } = status;
   const { workflowManager: runs, taskScheduler: tasks, componentCoordinator: coordinator } = components;
   const day = useQuery('/activity', { query: { window: '24h' } }).data;
   const backlog = useQuery('/tasks/backlog', {}, OFTEN).data?.items;
@@ -60,8 +61,8 @@ export function Figures({ status: { components, cluster } }: { status: Api<'Stat
       <Figure
         name="Leader"
         href={link(['cluster'])}
-        value={cluster.leader ?? 'None'}
-        note={`Term ${cluster.term} · lag ${count(lag)}`}
+        value={isCurrent ? (cluster.leader ?? 'None') : 'Unknown'}
+        note={isCurrent ? `Term ${cluster.term} · lag ${count(lag)}` : undefined}
       />
     </div>
   );

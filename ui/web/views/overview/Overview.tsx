@@ -1,6 +1,7 @@
 // The start page: the health of the cluster, what needs a person, and the recent work.
 
 import { useLive } from '../../api/live';
+import { outdatedSince } from '../../api/nodes';
 import { useQuery } from '../../api/query';
 import { Button } from '../../kit/Button';
 import { PageHeader } from '../../kit/Layout';
@@ -23,11 +24,12 @@ export function Overview() {
   const status = useQuery('/status', {}, { everyMs: 5000 });
   const anyRun = useQuery('/runs', { query: { limit: 1, fields: 'id' } });
   const isNew = anyRun.data?.items.length === 0;
+  const isCurrent = !outdatedSince.value && status.error === undefined;
   return (
     <>
       <PageHeader
         title="Overview"
-        status={status.data && conditionOf(status.data)}
+        status={isCurrent ? status.data && conditionOf(status.data) : 'unknown'}
         details={status.data && <span class="muted wide-only">as seen by {status.data.cluster.seenBy}</span>}
       >
         {anyRun.data && !isNew && (
@@ -39,8 +41,8 @@ export function Overview() {
       <Loaded query={status}>
         {(loaded) => (
           <>
-            <Health status={loaded} />
-            <Figures status={loaded} />
+            {isCurrent && <Health status={loaded} />}
+            <Figures status={loaded} isCurrent={isCurrent} />
           </>
         )}
       </Loaded>
