@@ -95,6 +95,7 @@ def long_suites(turn: int | None) -> dict[str, Size]:
         "landings": Seeds(range(1, 21), 1),
         "laws": Seeds(range(20_000), 400, count_variable="FILES"),
         "sim": Seeds(range(1, 49), 3, other_variables=REPEATED),
+        "sim-breaks": Seeds(range(1, 33), 1),
         "test-dashboard": Names("ONLY", files("ui/tests", "*.test.ts"), "files", 4),
         "test-packages": Names("ONLY", files("tests/packages", "test_*.py"), "files", 3),
     }

@@ -24,7 +24,7 @@ laws: ## the laws over FILES=20000 generated workflow files, from the seed FROM=
 laws-real: setup ## the laws over FILES=200 generated files, with real scripts on a real node
 	LAWS_REAL_FILES=$(or $(FILES),200) LAWS_FROM=$(FROM) cargo quick-test --quiet --test gateway laws:: -- --nocapture
 
-laws-mutants: setup ## whether generated files reveal eleven planted bugs, at least one for each law
+laws-mutants: setup ## whether generated files reveal 14 planted bugs, at least one for each of the laws 1 to 8 and 13
 	tests/mutants/plant.sh $(MUTANTS)
 	$(IN_MUTANTS) tests/mutants/laws.sh cargo quick-test --quiet --locked --test laws
 
@@ -223,6 +223,9 @@ git-histories: simulator ## laws 9 to 11 over SEEDS=100 seeds, each with 50 gene
 landings: simulator ## law 12 over SEEDS=64 seeds, each with 48 issues that agents resolve; SEED=7 for one
 	$(SIMULATE) --git --land $(call CHOSEN_SEEDS,64) $(ARGS)
 
+sim-breaks: simulator ## laws 4 and 10 over SEEDS=32 seeds, each with 12 breaks or outages of up to 120 s; SEED=7 for one
+	$(SIMULATE) --breaks $(call CHOSEN_SEEDS,32) $(ARGS)
+
 git-cases: simulator ## the scripted cases of repositories, with the latencies of SEEDS=8 seeds
 	$(SIMULATE) --git --cases $(call CHOSEN_SEEDS,8) $(if $(SEED),,--again) $(ARGS)
 
@@ -238,5 +241,5 @@ git-record-check: calm-histories
 	@diff tests/interop/gitea/histories.jsonl $(CALM_HISTORIES) || \
 	  { echo "error: the histories for Gitea have other results now: if these are right, run make git-record" >&2; exit 1; }
 
-mutants: ## whether the simulation finds 23 planted bugs, each within SEEDS=64; ARGS="--bug NAME" for one
+mutants: ## whether the simulation finds 25 planted bugs, each within SEEDS=64; ARGS="--bug NAME" for one
 	@$(MAKE) --no-print-directory sim PATCHED=1 ARGS="--mutants $(or $(SEEDS),64) $(ARGS)"

@@ -107,6 +107,8 @@ pub struct Harness {
     /// The nodes that are kept down while the majority shows that it can work alone.
     pub down: RefCell<Vec<u64>>,
     pub has_newest_rules: Cell<bool>,
+    /// Whether ended runs must stay for an hour.
+    pub keeps_runs: Cell<bool>,
     /// Whether the cluster requires tokens, and TLS between its nodes.
     pub is_secured: Cell<bool>,
     /// Whether the only node must be replaced from its backup before the next step.
@@ -146,6 +148,7 @@ impl Harness {
             violations: RefCell::default(),
             down: RefCell::default(),
             has_newest_rules: Cell::default(),
+            keeps_runs: Cell::default(),
             is_secured: Cell::default(),
             is_restore_due: Cell::default(),
             slept_at: Cell::default(),

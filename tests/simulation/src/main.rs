@@ -4,6 +4,7 @@
 
 mod access;
 mod artifacts;
+mod breaks;
 mod faults;
 mod harness;
 mod http;
@@ -75,6 +76,9 @@ pub struct Args {
     /// With --git: the scripted cases of repositories
     #[arg(long, requires = "git", conflicts_with_all = ["calm", "land"])]
     cases: bool,
+    /// Simulate deployments under long breaks and outages, instead of the usual load
+    #[arg(long, conflicts_with = "git")]
+    breaks: bool,
     /// Plant this bug, to see whether the simulation finds it (needs a build of the patched source)
     #[arg(long)]
     bug: Option<String>,

@@ -75,7 +75,13 @@ fn options(args: &Args, bug: Option<&str>, faults: &[Kind]) -> Vec<String> {
     let lasts = (args.lasts != LASTS).then(|| format!("--lasts={}", args.lasts));
     let bug = bug.map(|bug| format!("--bug={bug}"));
     let kinds = (!kinds.is_empty()).then(|| format!("--faults={}", kinds.join(",")));
-    let flags = [(args.git, "--git"), (args.calm, "--calm"), (args.land, "--land"), (args.cases, "--cases")];
+    let flags = [
+        (args.git, "--git"),
+        (args.calm, "--calm"),
+        (args.land, "--land"),
+        (args.cases, "--cases"),
+        (args.breaks, "--breaks"),
+    ];
     let flags = flags.map(|(is_set, flag)| is_set.then(|| flag.to_owned()));
     flags.into_iter().chain([lasts, bug, kinds]).flatten().collect()
 }

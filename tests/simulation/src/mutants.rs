@@ -8,7 +8,7 @@ use crate::{Args, kinds::Kind, many};
 
 /// The bugs of `bugs.patch` and `git.patch` in `tests/mutants`, each with the faults that reveal it soonest. An
 /// empty list means any mix of faults.
-const BUGS: [(&str, &[Kind]); 23] = [
+const BUGS: [(&str, &[Kind]); 25] = [
     // Log entries are written but not synced.
     ("bug_no_fsync", &[Kind::Power, Kind::PowerAll]),
     // A vote is granted before it is synced to disk.
@@ -43,6 +43,10 @@ const BUGS: [(&str, &[Kind]); 23] = [
     ("bug_streams_outlast_leader", &[Kind::Unheard]),
     // The namespace of a call is taken from its body.
     ("bug_ns_from_body", &[]),
+    // The attempts of a worker that is cut off count as ended.
+    ("bug_breaks_end_attempts", &[]),
+    // The cluster's clock decides whether a result was in time, although a break has delayed it.
+    ("bug_breaks_count_as_time", &[]),
     // `paths` compares a push with the commit before it, even if that one has failed.
     ("bug_git_skips_after_failure", &[]),
     // A later run deploys an ancestor of the deployed commit.
@@ -76,6 +80,7 @@ pub fn run(args: &Args, seeds: u64) -> Result<()> {
     for &(bug, faults) in &bugs {
         let args = &Args {
             git: bug.starts_with("bug_git_"),
+            breaks: bug.starts_with("bug_breaks_"),
             land: bug.starts_with("bug_git_lands_"),
             ..args.clone()
         };

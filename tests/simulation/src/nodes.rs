@@ -155,7 +155,10 @@ fn config(
         ("snapshot.keep-entries", json!(50)),
         ("cluster.maxConcurrentWorkflows", json!(2000)),
         ("cluster.maxConcurrentTasks", json!(4000)),
-        ("cluster.workflow.retention", json!(if has_repositories { "1h" } else { "20s" })),
+        (
+            "cluster.workflow.retention",
+            json!(if has_repositories || harness.keeps_runs.get() { "1h" } else { "20s" }),
+        ),
         // The results of slow attempts arrive both during and after this time.
         ("cluster.tasks.cancelGrace", json!("300ms")),
         ("rules", json!(rules.number())),

@@ -24,6 +24,7 @@ use orc_runtime::{
 
 use crate::{
     Args,
+    breaks::{self, Breaks, Target},
     faults::Faults,
     harness::{Harness, Interrupted},
     limits::Scenario,
@@ -106,6 +107,7 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
     let Simulated { faults, lasted: simulated, member, interrupted, steps, mut cases } = simulated?;
     let (operations, histories) = match args {
         Args { cases: true, .. } => (steps as u64, cases::COUNT),
+        Args { breaks: true, .. } => (steps as u64, 0),
         Args { land: true, .. } => (steps as u64, landings::COUNT),
         Args { git: true, .. } => (steps as u64, repositories::count(args.calm)),
         _ => (check(&folder, member, &interrupted)?, 0),
@@ -175,6 +177,9 @@ fn simulate(folder: &Path, seed: u64, args: &Args) -> Result<Simulated> {
     let (mut sim, count) = network(seed, args, &mut rng);
     let (harness, nodes) = (Harness::new(folder, count)?, Rc::new(Nodes::default()));
     nodes.begin(rng.fork());
+    if args.breaks {
+        return simulate_breaks(sim, &harness, &nodes, rng);
+    }
     let git_host = args.git.then(Arc::<Host>::default);
     if let Some(host) = &git_host {
         nodes.hosts.replace(Hosts { git: Some(host.clone()), sign_in: Some(host.clone()) });
@@ -230,6 +235,44 @@ fn simulate(folder: &Path, seed: u64, args: &Args) -> Result<Simulated> {
     conclude(folder, &harness, &faults, sim.elapsed(), steps)
 }
 
+fn simulate_breaks(
+    mut sim: turmoil::Sim<'_>,
+    harness: &Rc<Harness>,
+    nodes: &Rc<Nodes>,
+    mut rng: Rng,
+) -> Result<Simulated> {
+    harness.keeps_runs.set(true);
+    (1..=3).for_each(|node| nodes::add(&mut sim, harness, nodes, node, &[1][..usize::from(node > 1)]));
+    let (target, ended) = (Target::new(harness), Rc::new(RefCell::new(None)));
+    let mut faults = Breaks::new(&mut sim, harness, &target, rng.fork());
+    let (result, load) = (ended.clone(), breaks::run(harness.clone(), target, rng));
+    sim.client("load", async move {
+        result.replace(Some(load.await));
+        Ok(())
+    });
+    loop {
+        sim.step().map_err(|error| anyhow!("{error}"))?;
+        HAS_ADVANCED.store(true, Ordering::Relaxed);
+        if let Some(broken) = panics::first().map(|panic| panic.to_string()).or_else(simulation::broken) {
+            bail!(broken);
+        }
+        let violations = harness.violations.take();
+        ensure!(violations.is_empty(), "{}", violations.join("\n"));
+        if let Some(steps) = ended.take() {
+            let (lasted, cases) = (sim.elapsed(), harness.cases.take());
+            return Ok(Simulated {
+                faults: faults.count,
+                lasted,
+                member: 1,
+                interrupted: Vec::new(),
+                steps: steps?,
+                cases,
+            });
+        }
+        faults.advance(&mut sim);
+    }
+}
+
 /// Reports the observed violations, and completes the recorded files.
 fn conclude(
     folder: &Path,
@@ -254,6 +297,7 @@ fn network(seed: u64, args: &Args, rng: &mut Rng) -> (turmoil::Sim<'static>, usi
     // Histories last for minutes and test the leader's jobs, so they get smaller clusters and longer ticks.
     let is_large = if args.land { seed.is_multiple_of(2) } else { rng.u32(..4) == 0 && !args.calm };
     let (count, tick, longest) = match (args.git, is_large) {
+        _ if args.breaks => (3, 10, LONGEST * 6),
         (false, is_large) => (if is_large { 5 } else { 3 }, 1, LONGEST),
         (true, is_large) => (if is_large { 3 } else { 1 }, 10, LONGEST * 6),
     };
@@ -264,7 +308,7 @@ fn network(seed: u64, args: &Args, rng: &mut Rng) -> (turmoil::Sim<'static>, usi
         .tick_duration(Duration::from_millis(tick))
         .min_message_latency(Duration::from_millis(0))
         .max_message_latency(Duration::from_millis(3))
-        .tcp_capacity(if args.git { 1024 } else { 64 })
+        .tcp_capacity(if args.git || args.breaks { 1024 } else { 64 })
         .build();
     (sim, count)
 }
