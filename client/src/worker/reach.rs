@@ -24,6 +24,20 @@ impl TaskCtx {
         has_waited
     }
 
+    /// Awaits `work` without counting its time towards the attempt's timeout. The cluster learns of that from
+    /// [`TaskCtx::reach_cluster`], so call it every few seconds.
+    pub async fn without_clock<T>(&self, work: impl Future<Output = T>) -> T {
+        let _pause = self.deadline().map(Deadline::pause);
+        work.await
+    }
+
+    /// The address of the node that gets the attempt's next call. It changes with the leader, and after a failure.
+    #[must_use]
+    pub fn current_node(&self) -> Option<&str> {
+        let client = self.client()?;
+        client.nodes().get(client.preferred()).map(String::as_str)
+    }
+
     /// Returns whether a node with a leader has answered. A refusal is an answer too.
     async fn report_clock(&self) -> bool {
         let (body, mut clock) =
