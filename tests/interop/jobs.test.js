@@ -116,6 +116,7 @@ describe("a job", { concurrency: 3 }, () => {
     await team.awaitLines("waiting", 1);
     await worker.kill();
     team.worker("two");
+    await team.release(runId);
 
     assert.equal((await team.assertEnds(runId, "failed")).error.code, "OUTCOME_UNKNOWN");
     team.openGate();
@@ -345,6 +346,7 @@ describe("a job", { concurrency: 3 }, () => {
     const runId = await team.push([{ ...BUILD, effects: true, compensate: { run: GATE } }, { id: "test", run: "false" }]);
     await team.awaitLines("waiting", 1);
     await worker.kill();
+    await team.release(runId);
 
     assert.match((await team.assertEnds(runId, "failed")).error.message, /outcome unknown/);
   });

@@ -178,7 +178,7 @@ describe("the separation of repositories", () => {
 
   test("the repository's own token makes the changes that the others were refused", async () => {
     // Their handlers refuse these calls for an admin, too.
-    const refused = { triggerSchedule: 400, setRunVars: 403, playStep: 409, reject: 409, terminateRun: 409 };
+    const refused = { triggerSchedule: 400, setRunVars: 403, playStep: 409, reject: 409, releaseRun: 422, terminateRun: 409 };
     for (const id of RULES.owned.filter((id) => !operations.get(id).reads)) {
       const { status, text } = await call(fixture.owner, id);
       assert.ok(status < 300 || (status === refused[id] && !text.includes("the token of")), `${id}: ${text}`);

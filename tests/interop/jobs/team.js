@@ -69,6 +69,11 @@ class Team {
     return (await this.cluster.call("POST", `/runs/${runId}/retry`, {})).runId;
   }
 
+  /** Releases a run as a person would, once it waits for its absent worker. */
+  release(runId) {
+    return eventually("the run is released", () => this.cluster.call("POST", `/runs/${runId}/release`, {}));
+  }
+
   async assertEnds(runId, status) {
     const run = await this.cluster.ended(runId);
     assert.equal(run.status, status, run.error?.message);
