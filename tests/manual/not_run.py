@@ -139,7 +139,10 @@ NOT_RUN = {
     "docs/guides/artifacts.md": [NotRun("name: test", "needs a repository and its crates", check_workflow)],
     "docs/guides/checkout.md": [NotRun("orc .*acme/shop", "needs a host; tests/interop runs it against Gitea")],
     "docs/guides/containers.md": [NotRun("name: Test in", "needs images from a registry", check_workflow)],
-    "docs/guides/jobs.md": [NotRun("name: Release", "needs a project that publishes", check_workflow)],
+    "docs/guides/jobs.md": [
+        NotRun("name: Release", "needs a project that publishes", check_workflow),
+        NotRun("orc runs release", "needs a worker that is cut off; see tests/interop"),
+    ],
     "docs/guides/services.md": [NotRun("name: Served", "opens a port of its own; see tests/interop", check_workflow)],
     "docs/guides/tools.md": [NotRun("name: Versions", "downloads toolchains; see tests/interop", check_workflow)],
     "docs/guides/environments.md": [

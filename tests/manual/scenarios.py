@@ -343,7 +343,7 @@ def secure_a_cluster(session: Session) -> None:
 @page("docs/operations/upgrade.md")
 def upgrade(session: Session) -> None:
     # A node that is limited to the old rules stands in for the old program.
-    old_node = session.start_node(1, "--bootstrap --set rules=5")
+    old_node = session.start_node(1, "--bootstrap --set rules=6")
     session.run_inline("orc cluster backup")
     old_node.stop()
     session.start_node(1, "")
