@@ -170,6 +170,15 @@ fn a_replacement_with_the_same_id_does_not_prove_the_end_of_a_deployment() {
 }
 
 #[test]
+fn a_replacement_has_its_slot_while_the_deployment_of_its_predecessor_is_absent() {
+    let (mut cluster, _) = started(work(true), Some(OnConflict::Queue));
+    open(&mut cluster, ANN, "new", "new", Vec::new());
+    start(&mut cluster, 2, vec![work(false)], None);
+    cluster.report(step_task(2, 0), done(), Some(true));
+    assert_eq!((verdict(&cluster, 1), verdict(&cluster, 2)), ("running", "completed"));
+}
+
+#[test]
 fn a_restored_cluster_does_not_send_an_absent_deployment_again() {
     let (mut cluster, _) = started(work(true), Some(OnConflict::Queue));
     cut_off(&mut cluster, ANN);

@@ -98,6 +98,8 @@ pub(crate) struct Indexes {
     /// The absent attempts that wait for another worker, in the queues that their tasks would enter.
     reassignable: BTreeMap<Queue, BTreeSet<(Timestamp, TaskId)>>,
     suspects_on: BTreeMap<ComponentId, BTreeSet<TaskId>>,
+    /// The attempts of replaced processes. They take no slot of the component's current process.
+    replaced_on: BTreeMap<ComponentId, BTreeSet<TaskId>>,
     dependants: BTreeMap<TaskId, BTreeSet<TaskId>>,
     pub(crate) admission: Admission,
     idle: IdleRuns,
@@ -304,7 +306,12 @@ impl Indexes {
 
     fn set_attempt(&mut self, task: &Task, component: Option<&Component>, is_in: bool) {
         let Some(worker) = task.assignment.as_ref().map(|assignment| &assignment.component) else { return };
-        self.relist(component, |indexes| lanes::set_entry(&mut indexes.running_on, worker, &task.id, is_in));
+        self.relist(component, |indexes| {
+            lanes::set_entry(&mut indexes.running_on, worker, &task.id, is_in);
+            if task.former_process().is_some() {
+                lanes::set_entry(&mut indexes.replaced_on, worker, &task.id, is_in);
+            }
+        });
         match task.absence {
             Some(_) => lanes::set_entry(&mut self.absent_on, worker, &task.id, is_in),
             None if is_in => self.running += 1,
@@ -355,7 +362,8 @@ impl Indexes {
     pub(crate) fn used_slots(&self, id: &ComponentId) -> u32 {
         let running = self.running_on.get(id).map_or(0, BTreeSet::len);
         let reserved = self.scheduler.jobs.reservations.get(id).map_or(0, BTreeSet::len);
-        u32::try_from(running + reserved).unwrap_or(u32::MAX)
+        let replaced = self.replaced_on.get(id).map_or(0, BTreeSet::len);
+        u32::try_from(running - replaced + reserved).unwrap_or(u32::MAX)
     }
 
     pub(crate) fn add_schedule(&mut self, schedule: &Schedule) {

@@ -20,6 +20,8 @@ struct LimitsHold {
     attempts: BTreeMap<TaskId, ComponentId>,
     /// These attempts do not count towards `maxConcurrentTasks`. They can exceed it when their worker returns.
     absent: BTreeSet<TaskId>,
+    /// These attempts belong to a replaced process, and not to the slots of its component.
+    replaced: BTreeSet<TaskId>,
     slots: BTreeMap<ComponentId, u32>,
     items: BTreeMap<RunId, (RunId, StepIx)>,
     parallel: BTreeMap<(RunId, StepIx), u32>,
@@ -46,9 +48,13 @@ impl LimitsHold {
             Event::TaskAssigned { task, component, .. } => {
                 self.attempts.insert(*task, component.clone());
                 self.absent.remove(task);
+                self.replaced.remove(task);
             }
             Event::Attempt(event) => match **event {
-                AttemptEvent::Absent { task, .. } => drop(self.absent.insert(task)),
+                AttemptEvent::Absent { task, ref absence } => {
+                    self.absent.insert(task);
+                    self.replaced.extend(absence.former.as_ref().map(|_| task));
+                }
                 AttemptEvent::Returned { task, .. } => drop(self.absent.remove(&task)),
                 _ => {}
             },
@@ -113,7 +119,11 @@ impl LimitsHold {
             return Err(format!("{at_work} attempts run"));
         }
         for (component, slots) in &self.slots {
-            let running = self.attempts.values().filter(|runner| *runner == component).count();
+            let running = self
+                .attempts
+                .iter()
+                .filter(|(task, on)| *on == component && !self.replaced.contains(task))
+                .count();
             if running > *slots as usize {
                 return Err(format!("{running} attempts on {slots} slots of {component}"));
             }
