@@ -44,6 +44,7 @@ pub use crate::model::access::{
     RepositoryRoles, RepositorySelector, STARTERS_LABEL, Sealed, SealedSetting, SecretScope, StoredSecret,
     TokenHash, TokenId, TokenKind, TokenLimits, USER_LABEL,
 };
+pub use crate::model::action::ActionFacts;
 pub use crate::model::approval::{ApprovalBinding, ShownDecision};
 pub use crate::model::artifact::{
     Artifact, ArtifactCommand, ArtifactContent, ArtifactDeletion, ArtifactEvent, ArtifactHold, ArtifactId,

@@ -163,11 +163,10 @@ const CI_WORDS: [&str; 14] = [
 ];
 /// The files of `domain` that may contain [`CI_WORDS`]. The list only shrinks: a new rule reads a stored fact instead.
 const FILES_THAT_NAME_CI: &str = "
-    decide/commit decide/delivery decide/environment decide/hold decide/legacy decide/lineage decide/masks
-    decide/scheduling decide/step decide/vars evolve/check evolve/commit_status evolve/job/mod evolve/trust
-    evolve/workspace lib model/budget model/component model/definition model/delivery model/environment model/git
-    model/job model/question model/repository model/rights model/run model/workflow model/workspace state/checkpoint
-    state/environments state/identity";
+    decide/commit decide/delivery decide/environment decide/hold decide/legacy decide/lineage decide/step decide/vars
+    evolve/check evolve/commit_status evolve/trust lib model/budget model/component model/delivery model/environment
+    model/git model/job model/question model/repository model/rights model/run model/workflow model/workspace
+    state/checkpoint state/environments state/identity stored/inferred";
 
 const LINES_MAX: usize = 800;
 const HEADER_LINES_MAX: usize = 60;

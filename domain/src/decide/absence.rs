@@ -109,7 +109,7 @@ fn reassignment(state: &State, task: &Task) -> Reassign {
         return Reassign::Never;
     }
     let Some(row) = state.workspace_of(task) else { return Reassign::Now };
-    if state.can_rebuild(row) && !task.is_agent() {
+    if state.can_rebuild(row) && !state.is_agent(task) {
         return Reassign::Now;
     }
     // The folder on the worker is newer than any copy, so the task waits as long as the queued steps of that folder.

@@ -10,7 +10,6 @@ use crate::{
     RunStatus, State, Step, StepStatus, Text, USER_LABEL,
     command::description::shortened,
     decide::{Decided, job, lineage, run, signal, workflow},
-    model::job::MERGE_ACTIONS,
 };
 
 pub(super) fn decide(state: &State, command: &DeliveryCommand, user: Option<&Text>) -> Decided {
@@ -238,7 +237,7 @@ fn may_have_merged(state: &State, run: &Run, git: &GitOrigin) -> bool {
         && state
             .definitions
             .get(&run.definition)
-            .is_some_and(|definition| MERGE_ACTIONS.iter().any(|action| definition.has_action(action)))
+            .is_some_and(|definition| definition.all_steps().any(|step| step.facts().merges))
 }
 
 pub(super) fn cancel_runs(

@@ -17,7 +17,7 @@ use crate::{
         run, schedule,
         step::{self, RUN_FAILED},
     },
-    model::job::MERGE_ACTIONS,
+    stored::inferred::MERGE_ACTIONS,
 };
 
 /// Version 0 checks only the direct dependencies of a step.

@@ -11,7 +11,6 @@ use crate::{
     event::Event,
     model::{
         control::FlowEvent,
-        definition::StepKind,
         ids::{Json, RunId, StepIx},
         run::{Failure, Run},
     },
@@ -30,8 +29,8 @@ pub(super) fn keep(state: &State, id: RunId, step: StepIx, output: &Json) -> Res
     if !state.has(RuleChange::RunsKeepMasks) || !output.as_str().contains(LIST_START) {
         return Ok(None);
     }
-    let kind = state.runs.get(&id).and_then(|run| Some(&steps_of(state, run).get(usize::from(step))?.kind));
-    let is_script = matches!(kind, Some(StepKind::Task { action, .. }) if &**action == "run");
+    let step = state.runs.get(&id).and_then(|run| steps_of(state, run).get(usize::from(step)));
+    let is_script = step.is_some_and(|step| step.facts().is_script);
     let Some(top) = top_run(state, id).filter(|_| is_script) else { return Ok(None) };
     let masks = added(&top.masks, output.as_str().split(LIST_START).skip(1).flat_map(leading_strings))?;
     Ok((!masks.is_empty()).then(|| FlowEvent::MasksAdded { masks }.of(top.id)))

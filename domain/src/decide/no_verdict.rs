@@ -104,7 +104,7 @@ pub(super) fn broken_off(state: &State, task: &Task, why: &Failure, cause: Inter
         && state.has_effects(task)
         && !job::allows_repeat(state, task);
     // A rollback may need what the interrupted deployment has written.
-    let keeps_folder = task.is_agent() || is_unknown;
+    let keeps_folder = state.is_agent(task) || is_unknown;
     let mut events = Vec::from_iter(interrupt(state, task, &fault).filter(|_| !keeps_folder || is_unfit));
     events.extend(if task.repeated_step().is_some() {
         withdraw(state, task, why, cause, pause)

@@ -25,9 +25,9 @@ const ACTION_LIMITS_MAX: u32 = 1_000;
 /// Whether the leader must evaluate where or when the step's task runs. For an agent, the leader adds the
 /// label of its provider.
 pub(super) fn needs_evaluation(state: &State, step: &StepDef) -> bool {
-    let StepKind::Task { action, .. } = &step.kind else { return false };
+    let StepKind::Task { .. } = &step.kind else { return false };
     let is_templated = step.options.scheduling.as_ref().is_some_and(|scheduling| !scheduling.is_fixed());
-    is_templated || (&**action == "agent" && state.rules() >= Rules::V3)
+    is_templated || (step.facts().is_agent && state.rules() >= Rules::V3)
 }
 
 /// Records an evaluation. If it starts a task, the task receives the evaluated scheduling settings.

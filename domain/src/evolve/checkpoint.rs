@@ -15,7 +15,7 @@ pub(super) fn stored(state: &mut State, file: &Artifact, part: CheckpointPart) {
     if part == CheckpointPart::Behind {
         return;
     }
-    let is_free = |task: &crate::Task| task.is_agent() && task.workspace().is_none();
+    let is_free = |task: &crate::Task| state.is_agent(task) && task.workspace().is_none();
     if part.is_link() && state.tasks.get(&file.upload.task).is_some_and(is_free) {
         demand_chains(state, file.upload.task);
     }
@@ -40,7 +40,7 @@ pub(super) fn stored(state: &mut State, file: &Artifact, part: CheckpointPart) {
 
 /// Keeps an agent that continues a chain away from the workers that cannot read it.
 pub(super) fn step_started(state: &mut State, id: TaskId) {
-    let Some(task) = state.tasks.get(&id).filter(|task| task.is_agent()) else { return };
+    let Some(task) = state.tasks.get(&id).filter(|task| state.is_agent(task)) else { return };
     let Some(run) = id.step().and_then(|(run, _)| state.runs.get(&run)) else { return };
     let files = of_run(state, state.top_level(run).id);
     if files.iter().filter_map(|file| state.artifacts.get(file)).any(|file| state.continues_chain(task, file))
@@ -56,7 +56,8 @@ fn demand_chains(state: &mut State, id: TaskId) {
 /// Runs while the task is still assigned.
 pub(super) fn step_completed(state: &mut State, id: TaskId) {
     let Some(task) = state.tasks.share(&id) else { return };
-    let is_recorded = !task.is_agent() && state.job_of(&task).is_some_and(crate::JobRecord::records_steps);
+    let is_recorded =
+        !state.is_agent(&task) && state.job_of(&task).is_some_and(crate::JobRecord::records_steps);
     if let Some(used) = task.workspace().filter(|_| !is_recorded) {
         let seq = state.meta.seq;
         state.change_workspace(&used.key, |workspace| {

@@ -4,7 +4,8 @@ use alloc::format;
 
 use super::scheduling::refuse;
 use crate::{
-    FORKS_LABEL, Failure, GitOrigin, Labels, NOT_GRANTED, Placement, Rights, State, TaskId, Text, USER_LABEL,
+    ActionFacts, FORKS_LABEL, Failure, GitOrigin, Labels, NOT_GRANTED, Placement, Rights, State, TaskId,
+    Text, USER_LABEL,
     model::{
         component::{AGENT_COMMITS_LABEL, REVIEW_LABEL},
         job::CHECKOUT_LABEL,
@@ -23,7 +24,7 @@ pub(super) fn confine(state: &mut State, id: &TaskId) {
     };
     let Some(task) = state.tasks.get(id) else { return };
     let has_own_keys = run.origin.repository_file().is_some() && task.is_paced();
-    let demanded = match demanded_labels(state, &git, token, &task.action, &task.labels) {
+    let demanded = match demanded_labels(state, &git, token, state.facts_of(task), &task.labels) {
         Ok(labels) => labels,
         Err(failure) => return refuse(state, id, failure),
     };
@@ -45,7 +46,7 @@ fn demanded_labels(
     state: &State,
     git: &GitOrigin,
     token: Option<&Text>,
-    action: &str,
+    facts: ActionFacts,
     own: &Labels,
 ) -> Result<Labels, Failure> {
     let mut labels = Rights::of(git, state.repositories.get(&git.repo)).grants()?.workers.clone();
@@ -53,7 +54,7 @@ fn demanded_labels(
         labels = Labels::from([(USER_LABEL.into(), token.clone())]);
     }
     // The other actions of a review execute nothing of its commit.
-    if git.is_fork() && (!git.event.is_review() || matches!(action, "run" | "agent")) {
+    if git.is_fork() && (!git.event.is_review() || facts.executes_commit()) {
         let consent = if git.tests_agent_commit { AGENT_COMMITS_LABEL } else { FORKS_LABEL };
         // An older worker could have the first label, but would not confine the script.
         labels.extend([(consent, "true"), CHECKOUT_LABEL].map(|(name, value)| (name.into(), value.into())));

@@ -114,7 +114,7 @@ fn labels_of_all_steps(
         labels.extend(step.labels.clone());
         if let StepKind::Task { action, .. } = &step.kind {
             has_script |= needs_host(action, &step.labels);
-            has_agent |= &**action == "agent" && !is_isolated(&step.labels);
+            has_agent |= step.facts().is_agent && !is_isolated(&step.labels);
             actions.insert(action);
         }
     }

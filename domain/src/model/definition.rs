@@ -5,6 +5,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{
+    action::ActionFacts,
     flow::{Block, Join, Stop},
     ids::{ActionName, BlockIx, DefinitionId, Json, Labels, Priority, StateKey, StepIx, Text},
     scheduling::{Scheduling, WorkspaceUse},
@@ -252,6 +253,7 @@ layout! {
     8 since V6: has_effects;
     9 since V6: allows_repeat;
     10 since V6: passed_secrets;
+    11 since V7: facts;
 }
 
 /// The settings of a step that have a default. New fields go here.
@@ -285,6 +287,8 @@ pub struct StepOptions {
     pub allows_repeat: bool,
     /// The secrets of the repository that a called workflow may get. `None` passes all of them.
     pub passed_secrets: Option<Vec<Text>>,
+    /// `None` unless the step is a task, and before version 7 of the rules. Read it through [`StepDef::facts`].
+    pub facts: Option<ActionFacts>,
 }
 
 /// The `cache` setting, which determines when the output of an earlier run is reused.
@@ -314,8 +318,7 @@ impl StepDef {
     }
 
     pub(crate) fn is_costly(&self) -> bool {
-        let is_action = |action: &str| self.action().is_some_and(|own| **own == *action);
-        self.options.has_effects || ["agent", "repo.pull_request", "repo.land"].into_iter().any(is_action)
+        self.options.has_effects || self.facts().is_costly
     }
 
     /// A step with default settings and without dependencies.

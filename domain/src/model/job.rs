@@ -28,9 +28,6 @@ pub(crate) const UNFIT_LABEL: &str = "orc.unfit";
 /// The name of the checkpoint with the files of a script with effects.
 pub(crate) const EFFECTS_SESSION: &str = "orc.effects";
 
-/// The actions that merge a pull request.
-pub(crate) const MERGE_ACTIONS: [&str; 2] = ["repo.merge", "repo.land"];
-
 impl crate::Failure {
     /// Whether the step's program has run to its end, and may have written files.
     pub(crate) fn is_of_program(&self) -> bool {
@@ -225,11 +222,6 @@ impl Task {
         own.map(|running| running.token)
             .or_else(|| self.repeated_step()?.effect_files)
             .map(CheckpointOwner::of_effects)
-    }
-
-    /// An agent continues from its own files, whereas other work must begin again.
-    pub(crate) fn is_agent(&self) -> bool {
-        &*self.action == "agent" && self.repeated_step().is_none()
     }
 }
 

@@ -1,6 +1,7 @@
 //! The rows of the state and their parts: runs, steps, tasks, components, messages, schedules, workflows, keys.
 
 pub mod access;
+pub mod action;
 pub mod approval;
 pub mod artifact;
 pub mod attempt;

@@ -96,7 +96,7 @@ impl State {
                 && worker.capabilities.iter().any(|action| &**action == "agent")
         };
         self.rules() >= Rules::V6
-            && own.is_some_and(|worker| !task.is_agent() || worker.labels.contains_key(JOB_LABEL.0))
+            && own.is_some_and(|worker| !self.is_agent(task) || worker.labels.contains_key(JOB_LABEL.0))
             && !self.components.iter().any(|(_, worker)| is_older(worker))
     }
 

@@ -1,8 +1,8 @@
 //! Queries about jobs: which work may be repeated, and which folders can be rebuilt or are still needed.
 
 use crate::{
-    Component, JobRecord, JobStep, Role, Run, State, StepDef, Task, Text, Workspace, WorkspaceKey,
-    WorkspaceStatus,
+    ActionFacts, Component, JobRecord, JobStep, Role, Run, State, StepDef, Task, Text, Workspace,
+    WorkspaceKey, WorkspaceStatus,
     model::{component::DISK_LABEL, job::EXIT_LABEL},
 };
 
@@ -84,7 +84,16 @@ impl State {
 
     /// Whether a rebuild executes the task's step again.
     pub(crate) fn is_repeatable(&self, task: &Task) -> bool {
-        !self.has_effects(task) && task.retry.lost_max > 0 && !task.is_agent()
+        !self.has_effects(task) && task.retry.lost_max > 0 && !self.is_agent(task)
+    }
+
+    /// An agent continues from its own files, whereas other work must begin again.
+    pub(crate) fn is_agent(&self, task: &Task) -> bool {
+        self.facts_of(task).is_agent && task.repeated_step().is_none()
+    }
+
+    pub(crate) fn facts_of(&self, task: &Task) -> ActionFacts {
+        self.definition_of(task, None).map(StepDef::facts).unwrap_or_default()
     }
 
     /// Whether the task's step, or a step around it, has `effects: true`.

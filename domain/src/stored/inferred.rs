@@ -1,13 +1,15 @@
-//! Facts that have a field since version 5 of the rules. A value that was written earlier lacks the field, so
+//! Facts that have a field since a later version of the rules. A value that was written earlier lacks the field, so
 //! its fact is inferred from other data, exactly as the old rules did. Never add such an inference.
 
 use core::time::Duration;
 use uuid::Uuid;
 
 use crate::{
-    CreateRun, Definition, Json, RunId, Snapshot, SnapshotId, SnapshotMaker, Step, StepDef, Timestamp,
-    model::child::mix,
+    ActionFacts, CreateRun, Definition, Json, RunId, Snapshot, SnapshotId, SnapshotMaker, Step, StepDef,
+    Timestamp, model::child::mix,
 };
+
+pub(crate) const MERGE_ACTIONS: [&str; 2] = ["repo.merge", "repo.land"];
 
 impl Definition {
     /// Whether the workflow sets no time limit. Time spent suspended does not count towards a default limit.
@@ -30,6 +32,16 @@ impl StepDef {
     pub fn runs_after_failure(&self) -> bool {
         let is_found = |text: &str| text.contains("failure()") || text.contains("always()");
         self.options.runs_after_failure.unwrap_or_else(|| self.only_if.as_deref().is_some_and(is_found))
+    }
+
+    pub fn facts(&self) -> ActionFacts {
+        let is_one_of = |names: &[&str]| self.action().is_some_and(|action| names.contains(&&**action));
+        self.options.facts.unwrap_or_else(|| ActionFacts {
+            is_script: is_one_of(&["run"]),
+            is_agent: is_one_of(&["agent"]),
+            is_costly: is_one_of(&["agent", "repo.pull_request", "repo.land"]),
+            merges: is_one_of(&MERGE_ACTIONS),
+        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! Records facts about the document in its definition, because the state machine cannot parse the source.
 
-use orc_domain::{ClusterConfig, Definition, Labels, Rules};
+use orc_domain::{ActionFacts, ClusterConfig, Definition, Labels, Rules};
 
 use super::{Compiled, Compiler, read::Reader};
 use crate::expression::runs_after_failure;
@@ -27,12 +27,25 @@ pub(super) fn record(
     definition.options.has_title =
         Some(!label_templates.is_empty() || definition.options.cache_scope.is_some());
     for step in definition.steps.iter_mut().chain(definition.blocks.iter_mut().flatten()) {
+        step.options.facts = step.action().filter(|_| reader.rules >= Rules::V7).map(|name| of_action(name));
         let inferred = step.runs_after_failure();
         step.options.runs_after_failure = step.only_if.as_deref().map(runs_after_failure);
         // The exception: older rules execute such a step wrongly, unless its `if` was respelled for them.
         if step.runs_after_failure() != inferred {
             reader.revisions.insert(STATUS_REVISION);
         }
+    }
+}
+
+fn of_action(name: &str) -> ActionFacts {
+    let none = ActionFacts::default();
+    match name {
+        "run" => ActionFacts { is_script: true, ..none },
+        "agent" => ActionFacts { is_agent: true, is_costly: true, ..none },
+        "repo.pull_request" => ActionFacts { is_costly: true, ..none },
+        "repo.land" => ActionFacts { is_costly: true, merges: true, ..none },
+        "repo.merge" => ActionFacts { merges: true, ..none },
+        _ => none,
     }
 }
 
@@ -69,6 +82,25 @@ mod tests {
             assert_eq!((old.id, old.rules_min(), new.rules_min()), (new.id, Rules::V0, Rules::V5));
             assert_eq!([old.has_default_timeout(), new.has_default_timeout()], [is_default; 2]);
             assert_eq!((new.timeout.subsec_nanos(), new.options.has_title), (0, Some(has_title)));
+        }
+    }
+
+    #[test]
+    fn an_action_has_the_same_facts_before_and_after_they_are_stored() {
+        let text = "name: W\nsteps: [{ action: own }, { run: make }]\nfinally: [{ action: own }]";
+        let [old, new] = [Rules::V6, Rules::V7].map(|rules| {
+            Compiler::new(&ClusterConfig::default()).under(rules).text(text).unwrap().definition
+        });
+        assert_eq!(old.id, new.id);
+        assert!(old.all_steps().all(|step| step.options.facts.is_none()));
+        assert!(
+            new.all_steps().map(|step| step.options.facts).eq(old.all_steps().map(|step| Some(step.facts())))
+        );
+        for name in ["agent", "repo.pull_request", "repo.land", "repo.merge", "repo.comment"] {
+            let mut step = old.steps[0].clone();
+            let orc_domain::StepKind::Task { action, .. } = &mut step.kind else { unreachable!() };
+            *action = name.into();
+            assert_eq!(step.facts(), of_action(name), "{name}");
         }
     }
 

@@ -49,7 +49,7 @@ pub(crate) fn relocate(state: &State) -> Option<Event> {
         closed.filter(|worker| worker.has_drain_expired).filter_map(|worker| worker.labels.get(DISK_LABEL));
     let mut waiting = scheduler.disks.absences.keys().chain(expired).flat_map(|disk| queued_on(state, disk));
     let task = waiting.find(|task| {
-        !(task.is_agent() && task.lost > 0)
+        !(state.is_agent(task) && task.lost > 0)
             && state.workspace_of(task).is_some_and(|row| state.can_rebuild(row))
     })?;
     interrupt(state, task, &worker_fault(task, "went away"))

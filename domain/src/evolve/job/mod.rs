@@ -76,7 +76,7 @@ fn attempt_ended(state: &mut State, task: &Task, ending: Ending<'_>) {
     }
     let output = if let Ending::Completed(output) = ending { Some(output) } else { None };
     note_files(state, task, output.is_some());
-    if task.is_agent() {
+    if state.is_agent(task) {
         return change(state, task, |job| job.has_agent_work |= output.is_some());
     }
     if matches!(ending, Ending::Failed { .. }) && state.job_of(task).is_some_and(|job| job.has_checkout) {
@@ -92,7 +92,7 @@ fn attempt_ended(state: &mut State, task: &Task, ending: Ending<'_>) {
 
 /// Notes the files that a checkpoint may hold although `steps` does not list their step.
 fn note_files(state: &mut State, task: &Task, is_completed: bool) {
-    let files = match (task.is_agent(), is_completed) {
+    let files = match (state.is_agent(task), is_completed) {
         (true, true) => StepFiles::OfAgent,
         (false, false) => StepFiles::InFolder,
         (true, false) | (false, true) => return,
@@ -107,7 +107,7 @@ fn note_files(state: &mut State, task: &Task, is_completed: bool) {
 /// Returns `None` if a rebuild needs nothing of the step.
 fn finished_step(state: &State, task: &Task, output: Option<&Json>) -> Option<JobStep> {
     let has_effects = !state.is_repeatable(task);
-    if !state.job_of(task)?.records_steps() || (has_effects && &*task.action != "run") {
+    if !state.job_of(task)?.records_steps() || (has_effects && !state.facts_of(task).is_script) {
         return None;
     }
     let (run, place) = task.id.step()?;
@@ -278,7 +278,7 @@ fn restart_if_idle(state: &mut State, key: &WorkspaceKey) {
     state.change_workspace(key, |row| row.has_files = false);
     workspace::moved(state, key);
     let started_at = state.runs.get(&key.run).and_then(|run| run.started_at).unwrap_or(state.meta.now);
-    for id in Vec::from_iter(state.tasks_in(key).filter(|task| !task.is_agent()).map(|task| task.id)) {
+    for id in Vec::from_iter(state.tasks_in(key).filter(|task| !state.is_agent(task)).map(|task| task.id)) {
         // The files of failed attempts are gone, so the task gets all its attempts again.
         state.change_task(&id, |task| (task.failures, task.ready_at) = (0, started_at));
     }
