@@ -201,6 +201,11 @@ pub struct WithSetup<M> {
     /// Present for scripts, agents and steps with `cancelGrace`. It replaces the worker's own setting.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub grace: Option<Grace>,
+    /// An order that arrives after this cluster time has lost much of its time limit. The worker should connect
+    /// again without starting it, and then gets it with a new deadline. Only WebSocket sessions have this field.
+    #[serde(rename = "beginBefore", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(skip))]
+    pub begin_before: Option<u64>,
     /// The credential of a task, unless access is open.
     // This must stay the last field.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -210,7 +215,16 @@ pub struct WithSetup<M> {
 impl<M> WithSetup<M> {
     /// Adds a setup to a message.
     pub fn new(message: M, setup: Option<Box<Setup>>) -> Self {
-        Self { message, setup, problem: None, trace: None, secrets: None, grace: None, credential: None }
+        Self {
+            message,
+            setup,
+            problem: None,
+            trace: None,
+            secrets: None,
+            grace: None,
+            begin_before: None,
+            credential: None,
+        }
     }
 }
 
@@ -233,23 +247,20 @@ impl WithSetup<NodeMessage> {
             trace: Option<TraceContext>,
             secrets: Option<TaskSecrets>,
             grace: Option<Grace>,
+            #[serde(rename = "beginBefore")]
+            begin_before: Option<u64>,
         }
         let mut read = Self::from(NodeMessage::from_line(line)?);
         if matches!(read.message, NodeMessage::Task(_)) {
             read.credential = TaskCredential::at_end_of(line);
-            // Most tasks have none of these fields. The text search saves them a second pass of the parser.
-            if ["\"setup\"", "\"traceparent\"", "\"secrets\"", "\"grace\""]
-                .into_iter()
-                .any(|name| line.contains(name))
-            {
-                Field {
-                    setup: read.setup,
-                    trace: read.trace,
-                    secrets: read.secrets,
-                    grace: read.grace,
-                    ..
-                } = serde_json::from_str(line)?;
-            }
+            Field {
+                setup: read.setup,
+                trace: read.trace,
+                secrets: read.secrets,
+                grace: read.grace,
+                begin_before: read.begin_before,
+                ..
+            } = serde_json::from_str(line)?;
         } else if matches!(read.message, NodeMessage::Bye(_)) {
             read.problem = serde_json::from_str::<Field>(line)?.problem;
         }

@@ -8,6 +8,7 @@ import io
 import json
 import socket
 import threading
+import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
@@ -35,6 +36,7 @@ class Proxy:
         self._loses_answer = False
         self._loses_result = False
         self._cut_mark: bytes | None = None
+        self._delay = (b"", 0.0, 0)
         self._reads_are_stale = False
         self._hidden: tuple[str, ...] = ()
         self._own_answer: bytes | None = None
@@ -60,6 +62,10 @@ class Proxy:
     def cut_before(self, text: str) -> None:
         """Forwards the node's bytes only up to `text`."""
         self._cut_mark = text.encode()
+
+    def delay(self, text: str, seconds: float, count: int = 1) -> None:
+        """Holds back the node's bytes for a time, the next `count` times that they contain `text`."""
+        self._delay = (text.encode(), seconds, count)
 
     def make_reads_stale(self) -> None:
         """Adds `consistency=stale` to reads of state keys."""
@@ -154,6 +160,11 @@ class Proxy:
             if link.loses_answer:
                 self.fault_count += 1
                 return
+            mark, seconds, count = self._delay
+            if count and mark in data:
+                self._delay = (mark, seconds, count - 1)
+                self.fault_count += 1
+                time.sleep(seconds)
             if self._cut_mark and self._cut_mark in data:
                 data, self._cut_mark = data.partition(self._cut_mark)[0], None
                 self.fault_count += 1

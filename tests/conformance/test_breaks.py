@@ -74,6 +74,25 @@ def test_a_task_that_is_lost_on_its_way_is_delivered_again(scenario, single):
     assert (held.outcome(), held.get()["lost"], proxy.fault_count) == (COMPLETED_ONCE, 0, 1)
 
 
+def test_a_task_that_is_delayed_on_its_way_gets_its_whole_time(scenario, single):
+    proxy = scenario.proxy(single.nodes[0])
+    worker = scenario.worker(single, [proxy.url])
+    worker.run("echo", 7)
+    proxy.delay('"hold"', 3.5)
+    held = worker.hold(timeout=3000)
+    held.release()
+    assert (held.outcome(), held.get()["lost"], proxy.fault_count) == (COMPLETED_ONCE, 0, 1)
+
+
+def test_a_worker_takes_its_task_on_a_link_that_delays_every_order(scenario, single):
+    proxy = scenario.proxy(single.nodes[0])
+    worker = scenario.worker(single, [proxy.url])
+    worker.run("echo", 7)
+    proxy.delay('"slowly"', 1.5, count=10)
+    assert worker.run("echo", "slowly", timeout=15_000)["output"] == "slowly"
+    assert proxy.fault_count <= 2
+
+
 def test_a_worker_outlasts_a_proxy_without_a_backend(scenario, single):
     proxy = scenario.proxy(single.nodes[0])
     worker = scenario.worker(single, [proxy.url])

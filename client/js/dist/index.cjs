@@ -3352,6 +3352,11 @@ ${line}`;
     this.#socket?.close();
     if (this.silence > FROZEN_AFTER) this.#socket?.destroy();
   }
+  /** Breaks the connection. A close would tell the cluster that the worker has left. */
+  drop() {
+    this.flush();
+    this.#socket?.destroy();
+  }
   async #connect() {
     const { id, position, query, signal } = this.#options;
     const limit = new TimeLimit(this.#transport.attemptTimeout, signal);
@@ -3465,6 +3470,7 @@ var Worker = class {
   /** The id of the last session. Nodes of release 0.3.0 use it instead. @type {string | undefined} */
   #sessionId;
   #hasHadSession = false;
+  #wasDelayed = false;
   /** @type {LeaderWatch | undefined} */
   #leaderWatch;
   /** The leader for which the last session was left. @type {Leader | undefined} */
@@ -3599,6 +3605,7 @@ var Worker = class {
     const offeredCount = this.#handlers.size;
     const transport = transportOf(this.#client);
     let wasOpen = false;
+    let isDropped = false;
     const link = new (isNode ? SocketLink : PollLink)(transport, {
       id: this.id,
       position,
@@ -3606,7 +3613,11 @@ var Worker = class {
       registration: this.#registration(),
       held: /* @__PURE__ */ __name(() => Array.from(this.#attempts.values(), (attempt) => attempt.ref), "held"),
       receive: /* @__PURE__ */ __name((message) => {
-        if (this.#life.signal.aborted) return;
+        if (this.#life.signal.aborted || isDropped) return;
+        if (message.type === "task" && link instanceof SocketLink && this.#needsAgain(message)) {
+          isDropped = true;
+          return link.drop();
+        }
         if (message.type !== "welcome") return this.#receive(message);
         wasOpen = true;
         this.#hasHadSession = true;
@@ -3628,6 +3639,15 @@ var Worker = class {
     this.#detach();
     this.#continueDrain();
     return true;
+  }
+  /**
+   * The next session gets a delayed order again, with its whole time. That cannot help twice in a row.
+   * @param {NodeMessage} order
+   */
+  #needsAgain({ beginBefore = Number.POSITIVE_INFINITY }) {
+    const isFirst = !this.#wasDelayed;
+    this.#wasDelayed = this.#outlet.timeUntil(beginBefore) < 0;
+    return this.#wasDelayed && isFirst && !this.#isDraining;
   }
   /** @returns {Registration} */
   #registration() {

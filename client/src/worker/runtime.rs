@@ -56,6 +56,8 @@ struct AttemptResult {
 /// The reason why a session ended.
 enum SessionEnd {
     Broken,
+    /// An order has arrived too late. The next session gets it again.
+    Delayed,
     /// The worker moves to the leader, which has this position among the addresses.
     Moved(usize),
     Drained,
@@ -82,6 +84,8 @@ pub(super) struct Runtime {
     /// Since when the worker has had nothing to do.
     idle_since: Option<Instant>,
     has_had_workspace: bool,
+    /// Whether the latest order was delayed. On a link that delays every order, a new session does not help.
+    was_delayed: bool,
     /// The random name by which the cluster recognises this worker after a break.
     process: String,
     /// The id of the latest session. Nodes of release 0.3.0 use it instead of `process`.
@@ -115,6 +119,7 @@ impl Runtime {
             is_retiring: false,
             idle_since: None,
             has_had_workspace: false,
+            was_delayed: false,
             process: uuid::Uuid::now_v7().simple().to_string(),
             resumes: None,
             turns: Turns::default(),
@@ -170,6 +175,7 @@ impl Runtime {
                     self.follow = Follow::new(self.worker.client.leader().clone(), position % nodes as usize);
                     match self.session(session, shutdown.as_mut()).await {
                         SessionEnd::Broken if begun.elapsed() > SESSION_MIN => failures = 0,
+                        SessionEnd::Delayed => failures = 0,
                         SessionEnd::Broken => failures = failures.saturating_add(1),
                         SessionEnd::Moved(to) => {
                             (position, failures, outage, is_moving) = (to, 0, Outage::begin(), true);
@@ -255,9 +261,14 @@ impl Runtime {
                 messages = incoming.read() => {
                     let Some(messages) = messages else { return SessionEnd::Broken };
                     for message in messages {
-                        if let Some(end) = self.handle_message(message) {
-                            outgoing.close().await;
-                            return end;
+                        match self.handle_message(message) {
+                            // A close would tell the cluster that the worker has left.
+                            Some(SessionEnd::Delayed) => return SessionEnd::Delayed,
+                            Some(end) => {
+                                outgoing.close().await;
+                                return end;
+                            }
+                            None => {}
                         }
                     }
                 }
@@ -410,9 +421,15 @@ impl Runtime {
 
     /// Handles a message from the node. Returns `Some` if the message ends the session.
     fn handle_message(&mut self, received: WithSetup<NodeMessage>) -> Option<SessionEnd> {
-        let WithSetup { message, setup, credential, trace, secrets, grace, .. } = received;
+        let WithSetup { message, setup, credential, trace, secrets, grace, begin_before, .. } = received;
         match message {
             NodeMessage::Task(order) => {
+                let is_delayed = begin_before.is_some_and(|at| self.time.instant(at) < Instant::now());
+                let is_first = !std::mem::replace(&mut self.was_delayed, is_delayed);
+                if is_delayed && is_first && self.drain_until.is_none() {
+                    tracing::info!(task = %order.task_id, "the order was delayed: connecting again");
+                    return Some(SessionEnd::Delayed);
+                }
                 self.has_had_workspace |= setup.as_ref().is_some_and(|setup| setup.workspace.is_some());
                 if self.worker.takes_one_job {
                     self.retire();

@@ -10,14 +10,18 @@ use orc_api::{
     setup::{Grace, Setup, TaskSecrets, WithSetup, WorkspaceOrder},
 };
 use orc_domain::{
-    Command, Definition, Failure, QueuedMessage, Repeat, Role, Run, Step, StepDef, StepKind, StepStatus,
-    Task, TaskId, Token,
+    Command, Definition, Failure, QueuedMessage, Repeat, Role, RuleChange, Run, Step, StepDef, StepKind,
+    StepStatus, Task, TaskId, Token,
 };
 use orc_services::{budgets, repositories::check_pull_request};
 use serde_json::{Map, Value};
 
 use super::rebuild;
 use crate::{Gateway, http::problem::Refusal, render};
+
+/// The delivery of an order may take this part of its time limit, or [`DELAY_TOLERATED_MS`].
+const DELAY_SHARE: u64 = 20;
+const DELAY_TOLERATED_MS: u64 = 1_000;
 
 impl Gateway {
     /// Builds the message that delivers an attempt to its component, with secrets filled in. Returns `None`
@@ -95,6 +99,14 @@ impl Gateway {
         order.secrets = self.secrets.with_masks(id, &order.message.action, secrets);
         order.grace = self.grace(step, &delivery.task.action);
         Some(order)
+    }
+
+    /// The latest arrival at which the order still has nearly all of its time. Older rules would count an order that
+    /// the worker has not started as a lost attempt.
+    pub(super) fn begin_before(&self, order: &TaskOrder) -> Option<u64> {
+        let now = self.cluster.now().0;
+        let delay_max = (order.deadline?.saturating_sub(now) / DELAY_SHARE).max(DELAY_TOLERATED_MS);
+        self.cluster.rules().has(RuleChange::AbsentWorkersAreAwaited).then_some(now + delay_max)
     }
 
     /// A failure that no further attempt would avoid.

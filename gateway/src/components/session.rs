@@ -453,7 +453,9 @@ async fn to_message(gateway: &Gateway, order: Order) -> Option<Outgoing> {
     let message = match order {
         Order::Task(delivery) => {
             let order = gateway.task_order(&delivery).await?;
+            let begin_before = gateway.begin_before(&order.message);
             let mut task = WithSetup::new(NodeMessage::Task(order.message), order.setup);
+            task.begin_before = begin_before;
             task.trace = order.trace;
             task.secrets = order.secrets;
             task.grace = order.grace;

@@ -88,6 +88,12 @@ export class SocketLink {
     if (this.silence > FROZEN_AFTER) this.#socket?.destroy();
   }
 
+  /** Breaks the connection. A close would tell the cluster that the worker has left. */
+  drop() {
+    this.flush();
+    this.#socket?.destroy();
+  }
+
   async #connect() {
     const { id, position, query, signal } = this.#options;
     const limit = new TimeLimit(this.#transport.attemptTimeout, signal);

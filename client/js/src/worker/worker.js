@@ -71,6 +71,7 @@ export class Worker {
   /** The id of the last session. Nodes of release 0.3.0 use it instead. @type {string | undefined} */
   #sessionId;
   #hasHadSession = false;
+  #wasDelayed = false;
   /** @type {LeaderWatch | undefined} */
   #leaderWatch;
   /** The leader for which the last session was left. @type {Leader | undefined} */
@@ -215,6 +216,7 @@ export class Worker {
     const offeredCount = this.#handlers.size;
     const transport = transportOf(this.#client);
     let wasOpen = false;
+    let isDropped = false;
     /** @type {Link} */
     const link = new (isNode ? SocketLink : PollLink)(transport, {
       id: this.id,
@@ -223,7 +225,11 @@ export class Worker {
       registration: this.#registration(),
       held: () => Array.from(this.#attempts.values(), (attempt) => attempt.ref),
       receive: (message) => {
-        if (this.#life.signal.aborted) return;
+        if (this.#life.signal.aborted || isDropped) return;
+        if (message.type === 'task' && link instanceof SocketLink && this.#needsAgain(message)) {
+          isDropped = true;
+          return link.drop();
+        }
         if (message.type !== 'welcome') return this.#receive(message);
         wasOpen = true;
         this.#hasHadSession = true;
@@ -247,6 +253,16 @@ export class Worker {
     this.#detach();
     this.#continueDrain();
     return true;
+  }
+
+  /**
+   * The next session gets a delayed order again, with its whole time. That cannot help twice in a row.
+   * @param {NodeMessage} order
+   */
+  #needsAgain({ beginBefore = Number.POSITIVE_INFINITY }) {
+    const isFirst = !this.#wasDelayed;
+    this.#wasDelayed = this.#outlet.timeUntil(beginBefore) < 0;
+    return this.#wasDelayed && isFirst && !this.#isDraining;
   }
 
   /** @returns {Registration} */

@@ -17,4 +17,6 @@ export declare class SocketLink {
     ping(): void;
     /** Sends what is waiting, and ends the session. */
     leave(): void;
+    /** Breaks the connection. A close would tell the cluster that the worker has left. */
+    drop(): void;
 }

@@ -59,6 +59,7 @@ class Runtime:
         self._session_timeout = math.inf
         # The time of the cluster minus the monotonic clock. Deadlines then hold even if the wall clock is wrong.
         self._clock_offset = 0.0
+        self._was_delayed = False
 
     async def run(self) -> None:
         """Returns when the worker is drained."""
@@ -185,6 +186,7 @@ class Runtime:
     def _handle(self, message: Mapping[str, Any]) -> None:
         kind = message.get("type")
         if kind == "task":
+            self._check_delay(message)
             deadline = message.get("deadline")
             self._attempts.start(message, None if deadline is None else self._time_until(deadline))
         elif kind in ("accepted", "refused"):
@@ -201,6 +203,13 @@ class Runtime:
             self._durable.settle(message)
         elif kind == "not_leader" and self._leader_watch:
             self._leader_watch.on_not_leader()
+
+    def _check_delay(self, order: Mapping[str, Any]) -> None:
+        """The next session gets a delayed order again, with its whole time. That cannot help twice in a row."""
+        is_delayed = "beginBefore" in order and self._time_until(order["beginBefore"]) < 0
+        is_first, self._was_delayed = not self._was_delayed, is_delayed
+        if is_delayed and is_first and not self.stop_requested.is_set():
+            raise broken(f"the order of {order['taskId']} was delayed")
 
     def _time_until(self, cluster_ms: int) -> float:
         return cluster_ms / 1000 - self._clock_offset - time.monotonic()
