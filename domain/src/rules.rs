@@ -105,6 +105,8 @@ pub enum RuleChange {
     RestoresSkipNumbers,
     /// The oldest signal wins a join, retries keep signals, and an event reports each signal that no step took.
     SignalsAreKept,
+    /// A change of an environment, a secret or the access needs a sign-in of the last hour. The audit names the environment.
+    ProtectionsNeedRecentSignIn,
 }
 
 impl RuleChange {
@@ -144,7 +146,8 @@ impl RuleChange {
             | RuleChange::AbsentWorkersAreAwaited
             | RuleChange::OutagesExpireNothing
             | RuleChange::RestoresSkipNumbers
-            | RuleChange::SignalsAreKept => Rules::V7,
+            | RuleChange::SignalsAreKept
+            | RuleChange::ProtectionsNeedRecentSignIn => Rules::V7,
         }
     }
 }

@@ -1,11 +1,11 @@
 //! The result of [`Command::describe`](crate::Command::describe), and the audit record that follows from it.
 
-use alloc::{format, string::ToString, vec::Vec};
-use core::fmt::Display;
+use alloc::{format, string::ToString, vec, vec::Vec};
+use core::{fmt::Display, slice};
 
 use crate::{
-    AccessFact, Command, CreateRun, DeadMessages, DeadSelection, Definition, Operation, Rules, RunId, State,
-    StateKey, Subject, Text,
+    AccessFact, Command, CreateRun, DeadMessages, DeadSelection, Definition, Operation, ProtectionChange,
+    RepositoryCommand, RuleChange, Rules, RunId, State, StateKey, Subject, Text,
 };
 
 const TEXT_BYTES_MAX: usize = 600;
@@ -138,7 +138,13 @@ impl Command {
     /// Returns `None` if the audit leaves the command out. `duplicate` is the run that answered a start.
     pub(crate) fn audit(&self, state: &State, duplicate: Option<RunId>) -> Option<AccessFact> {
         let Description { target, operation, is_frequent, .. } = self.describe();
-        let names = if state.rules() >= Rules::V5 { self.changed_names() } else { Vec::new() };
+        let names = match self {
+            Command::Repository(command) if state.has(RuleChange::ProtectionsNeedRecentSignIn) => {
+                environment_change(command)
+            }
+            _ if state.rules() >= Rules::V5 => self.changed_names(),
+            _ => Vec::new(),
+        };
         let operation =
             operation.filter(|_| !is_frequent || !names.is_empty() || state.access().audit_all)?;
         let subject = match target {
@@ -154,6 +160,32 @@ impl Command {
             true => AccessFact::Did(operation, subject),
             false => AccessFact::Changed(operation, subject, names),
         })
+    }
+}
+
+/// The name of the environment, and then each new setting, such as `approvers=ann,bob`.
+fn environment_change(command: &RepositoryCommand) -> Vec<Text> {
+    match command {
+        RepositoryCommand::SetEnvironment { environment, change, .. } => {
+            let ProtectionChange { branches, tags, approvers, workers, audience } = change;
+            let settings = [
+                ("branches", branches.as_deref()),
+                ("tags", tags.as_deref()),
+                ("approvers", approvers.as_deref()),
+                ("workers", workers.as_ref().map(slice::from_ref)),
+                ("audience", audience.as_ref().map(slice::from_ref)),
+            ];
+            let shown = settings.into_iter().filter_map(|(name, values)| {
+                let values = Vec::from_iter(values?.iter().map(|value| &**value));
+                Some(shortened(&format!("{name}={}", values.join(","))))
+            });
+            [environment.clone()].into_iter().chain(shown).collect()
+        }
+        RepositoryCommand::ReleaseEnvironment { environment, .. } => {
+            vec![environment.clone(), "held=false".into()]
+        }
+        RepositoryCommand::RemoveEnvironment { environment, .. } => vec![environment.clone()],
+        _ => Vec::new(),
     }
 }
 

@@ -5,7 +5,8 @@ use alloc::format;
 
 use crate::{
     AccessCommand, AccessMode, AccessRejection, Author, Caller, Command, ComponentId, CreateRun, Event,
-    LOCAL_NAME, MessageCommand, Rejection, State, TaskId, Text, Token, TokenKind, USER_LABEL,
+    LOCAL_NAME, MessageCommand, Rejection, RepositoryCommand, RuleChange, SignInCommand, State, TaskId, Text,
+    Token, TokenKind, USER_LABEL,
     decide::{Decided, access, component, legacy, trust},
     model::component::{REPOSITORIES_LABEL, WORKFLOWS_LABEL},
     state::access::add_starter,
@@ -51,8 +52,10 @@ pub(crate) fn decide_by(state: &State, command: &Command, by: &Author) -> Decide
     if let Some(component) = acting_component(state, command) {
         check_owner(state, component, Some(&by.name))?;
     }
-    if approver(command).is_some() && state.access().mode == AccessMode::On {
-        super::sign_in::check_approver(state, by)?;
+    let needs_recent_sign_in = approver(command).is_some()
+        || (changes_protection(command) && state.has(RuleChange::ProtectionsNeedRecentSignIn));
+    if needs_recent_sign_in && state.access().mode == AccessMode::On {
+        super::sign_in::check_recent(state, by)?;
     }
     match command {
         Command::Access(command) => access::decide(state, command, Some(by)),
@@ -87,6 +90,33 @@ pub(crate) fn decide_by(state: &State, command: &Command, by: &Author) -> Decide
             Ok(events)
         }
         _ => trust::decide_for(state, command, by),
+    }
+}
+
+/// Whether the command could get a deployment past its approval, or hand out a credential that could.
+fn changes_protection(command: &Command) -> bool {
+    match command {
+        Command::Access(command) => match &**command {
+            AccessCommand::SignIn(command) => matches!(command, SignInCommand::Grant(_)),
+            other => matches!(
+                other,
+                AccessCommand::SetMode { .. }
+                    | AccessCommand::AddToken(_)
+                    | AccessCommand::AddInvite { .. }
+                    | AccessCommand::SetSecret { .. }
+                    | AccessCommand::SetScopedSecret { .. }
+                    | AccessCommand::DeleteSecret { .. }
+                    | AccessCommand::SetSealedSetting { .. }
+            ),
+        },
+        Command::Repository(command) => matches!(
+            **command,
+            RepositoryCommand::Put { credentials: None, .. }
+                | RepositoryCommand::SetEnvironment { .. }
+                | RepositoryCommand::RemoveEnvironment { .. }
+                | RepositoryCommand::ReleaseEnvironment { .. }
+        ),
+        _ => false,
     }
 }
 

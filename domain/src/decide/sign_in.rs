@@ -64,7 +64,7 @@ pub(super) fn decide(state: &State, command: &SignInCommand, by: Option<&Author>
 }
 
 /// The provider may have withdrawn a person's rights since their sign-in.
-pub(super) fn check_approver(state: &State, by: &Author) -> Result<(), SignInRejection> {
+pub(super) fn check_recent(state: &State, by: &Author) -> Result<(), SignInRejection> {
     match row_of(state, by).and_then(|row| row.sign_in.as_ref()) {
         Some(sign_in) if state.meta.now.since(sign_in.at) > APPROVAL_AGE_MAX => Err(stale(APPROVAL_AGE_MAX)),
         _ => Ok(()),

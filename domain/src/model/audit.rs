@@ -189,6 +189,7 @@ impl AccessFact {
             }
             AccessFact::Did(RestoreSnapshot | DeleteSnapshot | Configure | RaiseRules, _)
             | AccessFact::Did(Operation::SetEnvironment | Operation::RemoveEnvironment, _)
+            | AccessFact::Changed(Operation::SetEnvironment | Operation::RemoveEnvironment, ..)
             | AccessFact::Did(Operation::SetRepository | Operation::RemoveRepository, _) => {
                 AuditSeries::Administration
             }

@@ -265,7 +265,7 @@ fn a_rewrap_never_replaces_a_newer_value() {
     assert_eq!((secret.version, &secret.sealed), (2, &sealed(9)));
 }
 
-fn changed_names(cluster: &Cluster) -> Vec<Text> {
+pub(super) fn changed_names(cluster: &Cluster) -> Vec<Text> {
     let names = |recorded: &Arc<Recorded>| match &recorded.event.access()?.fact {
         AccessFact::Changed(.., names) => Some(names.clone()),
         _ => None,

@@ -162,6 +162,40 @@ fn an_approval_needs_a_sign_in_of_the_last_hour() {
 }
 
 #[test]
+fn an_old_sign_in_cannot_remove_the_need_for_an_approval() {
+    let mut cluster = with_provider();
+    let (name, sealed) = (Text::from(commits::REPO), Sealed { key_id: "k".into(), bytes: vec![1] });
+    let put = |credentials, expect| {
+        Command::from(RepositoryCommand::Put {
+            name: name.clone(),
+            settings: Box::default(),
+            credentials,
+            expect,
+        })
+    };
+    cluster.ok(put(Some(sealed.clone()), Expect::Absent));
+    cluster.ok(admit(member(1)));
+    cluster.pass(61 * MINUTE);
+    cluster.ok(admit(member(2)));
+    let change = ProtectionChange { approvers: Some(vec![]), ..ProtectionChange::default() };
+    let changes: [Command; 7] = [
+        RepositoryCommand::SetEnvironment { name: name.clone(), environment: "prod".into(), change }.into(),
+        RepositoryCommand::ReleaseEnvironment { name: name.clone(), environment: "prod".into() }.into(),
+        RepositoryCommand::RemoveEnvironment { name: name.clone(), environment: "prod".into() }.into(),
+        put(None, Expect::Any),
+        AccessCommand::SetSecret { name: "KEY".into(), sealed, workflows: vec![] }.into(),
+        AccessCommand::DeleteSecret { name: "KEY".into() }.into(),
+        AccessCommand::SetMode { mode: AccessMode::Open, audit_all: None }.into(),
+    ];
+    for command in changes {
+        assert_eq!(cluster.refused(by(1, command.clone())), SignInRejection::Stale { minutes: 60 }.into());
+        cluster.ok(by(2, command));
+    }
+    let audited = ["prod", "approvers=", "prod", "held=false", "prod"].map(Text::from);
+    assert_eq!(access::changed_names(&cluster), audited);
+}
+
+#[test]
 fn a_writer_is_not_the_second_person_for_a_push() {
     let mut cluster = commits::connected();
     cluster.ok(commits::request(&cluster, 1, commits::branch("main"), (*reviewed()).clone()));
