@@ -115,7 +115,7 @@ pub(super) struct CachePart {
     pub(super) base: Base,
     patterns: Vec<String>,
     key: String,
-    /// The absolute paths that the files may contain. Empty for a relocatable cache.
+    /// The absolute paths that the files may contain. For a relocatable cache, only its folder within the workspace.
     location: Vec<String>,
     /// The items of the matrices around the step, its tools, and the kind of processor.
     variant: Vec<Value>,
@@ -194,7 +194,7 @@ impl Prepared<'_> {
         let (parts, mut has_written) = (by_base(&cache.paths), false);
         self.cache_hit &= !parts.is_empty();
         for (base, patterns) in parts {
-            let location = if cache.relocatable { Vec::new() } else { self.location() };
+            let location = if cache.relocatable { self.relative_location(base) } else { self.location() };
             let saves_after_failure = cache.when == When::Always;
             let tools = self.setup.toolchains.iter().map(|toolchain| Value::from(toolchain.identity()));
             // The usual processor is left out, so that the stored names stay the same.
@@ -378,6 +378,13 @@ impl Prepared<'_> {
             folders.push(home.clone());
         }
         folders.iter().map(|folder| folder.display().to_string()).collect()
+    }
+
+    /// Keeps apart the packages of a repository that use one key and the same relative paths.
+    fn relative_location(&self, base: Base) -> Vec<String> {
+        let folder = self.folder_of(base);
+        let inside = folder.strip_prefix(self.seen_at(&self.dir.root)).ok();
+        Vec::from_iter(inside.map(|path| path.display().to_string()).filter(|path| !path.is_empty()))
     }
 
     /// Returns whether the restored cache is an exact match, or `None` if nothing was restored.

@@ -271,6 +271,19 @@ async fn each_item_of_a_matrix_restores_its_own_cache_in_any_order() {
 }
 
 #[tokio::test]
+async fn two_packages_with_one_key_keep_their_own_relocatable_files() {
+    let fixture = with_worker().await;
+    let cache = json!({"key": "k", "paths": "deps", "relocatable": true});
+    for (package, expected) in [("web", "web"), ("api", "api"), ("web", "webweb")] {
+        let step =
+            json!({"workdir": package, "cache": cache, "run": format!("printf {package} >> deps; cat deps")});
+        let mut definition = workflow(json!([{"run": "mkdir web api"}, step]));
+        definition["workspace"] = json!(true);
+        assert_eq!(stdout(&run(&fixture.client, &definition, "completed").await, 1), expected);
+    }
+}
+
+#[tokio::test]
 async fn four_shards_of_a_matrix_store_equal_files_once_and_keep_their_own_times() {
     let fixture = with_worker().await;
     let node = &fixture.client;
