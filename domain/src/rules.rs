@@ -107,6 +107,8 @@ pub enum RuleChange {
     SignalsAreKept,
     /// A change of an environment, a secret or the access needs a sign-in of the last hour. The audit names the environment.
     ProtectionsNeedRecentSignIn,
+    /// The `timeout` of a block does not run while its scripts only wait for a worker.
+    BlocksAwaitSlots,
 }
 
 impl RuleChange {
@@ -147,7 +149,8 @@ impl RuleChange {
             | RuleChange::OutagesExpireNothing
             | RuleChange::RestoresSkipNumbers
             | RuleChange::SignalsAreKept
-            | RuleChange::ProtectionsNeedRecentSignIn => Rules::V7,
+            | RuleChange::ProtectionsNeedRecentSignIn
+            | RuleChange::BlocksAwaitSlots => Rules::V7,
         }
     }
 }

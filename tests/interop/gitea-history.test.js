@@ -208,6 +208,13 @@ test("a commit that changes no watched path does not end a rollback", async () =
   assert.equal(deployed(), "good bad good");
 });
 
+test("the items of a matrix keep their time limits while they wait for a slot", async () => {
+  // Four slots take 12 s for these items.
+  const items = { id: "test", matrix: { n: Array.from({ length: 24 }, (_, n) => n) }, timeout: "9s", steps: [{ run: "sleep 2" }] };
+  const shop = await connected("busy", { [CI]: file({ push: {} }, [items]) });
+  assert.equal((await endOf(shop, shop.head)).status, "completed");
+});
+
 test("a commit that no worker can take says so, and does not hold up its fix", async () => {
   const shop = await connected("blocked", { [CI]: file({ push: {} }, [{ ...TEST, image: "debian" }]) });
   const blocked = shop.head;

@@ -41,7 +41,7 @@ use crate::{
     Parent, Reassign, Rejection, Role, RuleChange, Run, RunId, SchedulingEvent, State, StepIx, Task,
     Timestamp, Work, Workspace,
     decide::{Decided, assign, job, no_verdict, run::live, task},
-    model::{component::DISK_LABEL, run::CLOCK_STOPPED},
+    model::component::DISK_LABEL,
     state::indexes::Due,
 };
 
@@ -324,9 +324,7 @@ impl State {
                 let run = self.runs.get(run).filter(|run| has_runs_inside(run, *step))?;
                 match run.steps[usize::from(*step)].work.as_deref() {
                     // A block also wakes for its next round.
-                    Some(Work::Block(block)) => {
-                        Some((block.deadline.filter(|at| *at < CLOCK_STOPPED)?, due.clone()))
-                    }
+                    Some(Work::Block(block)) => Some((block.running_deadline()?, due.clone())),
                     _ => Some((*at, due.clone())),
                 }
             }

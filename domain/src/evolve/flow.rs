@@ -73,7 +73,7 @@ pub(super) fn change_block(
     state.change_step(id, place, |step| {
         let Some(block) = step.block_progress_mut() else { return };
         change(block);
-        let wakes_at = block.next_at.into_iter().chain(block.deadline).min();
+        let wakes_at = block.next_at.into_iter().chain(block.running_deadline()).min();
         let attempts = block.round.failures + u32::from(block.current.is_some());
         if step.status == StepStatus::Running && step.stopping.is_none() {
             (step.wakes_at, step.attempts) = (wakes_at, attempts);

@@ -7,6 +7,7 @@ pub(crate) mod access;
 mod approval;
 mod artifact;
 mod attempt;
+mod block_clock;
 mod budget;
 mod check;
 mod checkpoint;
@@ -277,6 +278,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         }
     }
     scheduling::after(state, event);
+    block_clock::after(state, event);
     if let Event::RunCreated(create) = event {
         artifact::run_created(state, create);
         commit_status::run_created(state, create);

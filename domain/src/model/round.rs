@@ -8,7 +8,7 @@ use crate::model::{
     control::RunFlow,
     following::EventInbox,
     ids::{Json, RunId, StepIx, Timestamp},
-    run::{Failure, Group, Run},
+    run::{CLOCK_STOPPED, Failure, Group, Run},
     step::{Step, Work},
 };
 
@@ -65,7 +65,7 @@ pub struct BlockProgress {
     pub round: Round,
     /// The end of the pause before the next round or attempt.
     pub next_at: Option<Timestamp>,
-    /// When the block's `timeout` expires.
+    /// When the block's `timeout` expires. A stopped clock is stored as in [`Run::deadline`].
     pub deadline: Option<Timestamp>,
     /// True once `until` was true or a `stop` step ended the loop.
     pub is_done: bool,
@@ -77,6 +77,10 @@ pub struct BlockProgress {
 }
 
 impl BlockProgress {
+    pub(crate) fn running_deadline(&self) -> Option<Timestamp> {
+        self.deadline.filter(|deadline| *deadline < CLOCK_STOPPED)
+    }
+
     /// The id of a child run. `index` counts all rounds and attempts, from 0.
     pub fn child(&self, step: StepIx, index: u32) -> RunId {
         child_id(self.since, self.owner, Role::Round { step, index })

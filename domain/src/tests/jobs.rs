@@ -198,3 +198,28 @@ fn a_job_leaves_its_worker_at_the_deadline_of_a_drain() {
     cluster.fail(step_task(1, 1), "CANCELLED");
     assert_eq!(placed(&cluster, 1, 1), Some((BOB, false)));
 }
+
+#[test]
+fn the_clock_of_a_block_starts_with_its_first_script() {
+    for (work_s, is_in_time) in [(20, true), (30, false)] {
+        let mut cluster = Cluster::new();
+        let kind = StepKind::Block(Box::new(Block { body: 1, ..Block::default() }));
+        let block = StepDef { limit: Some(Duration::from_secs(25)), ..step("job", &[], kind) };
+        let file =
+            Definition { blocks: vec![linked(job(|_, _| ()))], ..(*definition(1, vec![block])).clone() };
+        cluster.ok(create_run(1, &Arc::new(file)));
+        let evaluation = Evaluation::Block(Box::default());
+        cluster.ok(Command::RecordEvaluation { run: run_id(1), point: EvalPoint::Step(0), evaluation });
+        cluster.pass(Duration::from_secs(100));
+        let inner = cluster.state.indexes.children(&run_id(1)).next().expect("the block still waits");
+        hire(&mut cluster, ANN, 1, &[]);
+        cluster.complete(TaskId::Step(inner, 0), "1");
+        cluster.pass(Duration::from_secs(work_s));
+        if is_in_time {
+            cluster.complete(TaskId::Step(inner, 1), "2");
+        }
+        cluster.pass(Duration::from_secs(60));
+        assert_eq!(cluster.run(1).status == RunStatus::Completed, is_in_time);
+        assert!(cluster.run(1).status.is_terminal());
+    }
+}
