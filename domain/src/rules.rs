@@ -109,6 +109,8 @@ pub enum RuleChange {
     ProtectionsNeedRecentSignIn,
     /// The `timeout` of a block does not run while its scripts only wait for a worker.
     BlocksAwaitSlots,
+    /// Another ref deploys a commit that lacks the deployed one only for a person, unless the default branch has it.
+    SideLinesNeedConsent,
 }
 
 impl RuleChange {
@@ -150,7 +152,8 @@ impl RuleChange {
             | RuleChange::RestoresSkipNumbers
             | RuleChange::SignalsAreKept
             | RuleChange::ProtectionsNeedRecentSignIn
-            | RuleChange::BlocksAwaitSlots => Rules::V7,
+            | RuleChange::BlocksAwaitSlots
+            | RuleChange::SideLinesNeedConsent => Rules::V7,
         }
     }
 }

@@ -215,6 +215,24 @@ test("the items of a matrix keep their time limits while they wait for a slot", 
   assert.equal((await endOf(shop, shop.head)).status, "completed");
 });
 
+test("a backport does not move production back, unless a person asks for it", async () => {
+  const { repository, commit, deployed } = await deploying("backport", { tags: ["v*"] });
+  const release = async (name, sha) => repository.tag(name, sha).then(() => endOf(repository, sha));
+  await release("v1.9.0", await commit("1.9.0"));
+  const backport = await repository.commit({ version: "1.9.1 " }, { branch: "release" });
+  const ten = await commit("1.10.0");
+  await repository.git("push", "origin", "main", "release");
+  await release("v1.10.0", ten);
+  assert.match((await release("v1.9.1", backport)).error.message, /of refs\/tags\/v1.10.0, which refs\/tags\/v1.9.1 lacks/);
+  assert.equal(deployed(), "1.9.0 1.10.0");
+
+  await cluster.ended(await orc("repo", "run", repository.name, "--ref=v1.9.1", "--quiet"));
+  const next = await commit("1.10.1");
+  await repository.git("push", "origin", "main");
+  await release("v1.10.1", next);
+  assert.equal(deployed(), "1.9.0 1.10.0 1.9.1 1.10.1");
+});
+
 test("a commit that no worker can take says so, and does not hold up its fix", async () => {
   const shop = await connected("blocked", { [CI]: file({ push: {} }, [{ ...TEST, image: "debian" }]) });
   const blocked = shop.head;

@@ -662,6 +662,10 @@ impl RepositoryCommand {
 impl DeliveryCommand {
     fn describe(&self) -> Description<'_> {
         match self {
+            DeliveryCommand::Intake {
+                command: IntakeCommand::ReportLineage { lineage: crate::Lineage::Diverged, .. },
+                ..
+            } => unaudited().since(Rules::V7, "this lineage"),
             // Only a manual run has a caller.
             DeliveryCommand::Intake { repo, command: IntakeCommand::Receive(pending), .. } => {
                 Operation::RunRepository

@@ -43,8 +43,18 @@ pub(super) fn decide(state: &State, id: &RunId, lineage: Lineage) -> Option<Even
             let is_same_work = does_same_work(git, &latest.path, &latest.reference, latest.event);
             return Some(refused(state, run, &reason, is_same_work && !is_by_person));
         }
+        // A retry is no consent, because its cause may have been a failed test.
+        (Lineage::Diverged, Some(latest)) if !is_by_person || top.earlier.is_some() => {
+            let (sha, other) = (&latest.sha, &latest.reference);
+            let reason =
+                format!("the environment `{name}` has {sha:.12} of {other}, which {reference} lacks");
+            return Some(refused(state, run, &reason, false));
+        }
         (Lineage::Ahead, _) if row.rolled_back.is_empty() => return Some(Event::RunStarted { run: run.id }),
-        (Lineage::RolledBack | Lineage::Behind | Lineage::Ahead | Lineage::Unordered, _) => {
+        (
+            Lineage::RolledBack | Lineage::Behind | Lineage::Ahead | Lineage::Unordered | Lineage::Diverged,
+            _,
+        ) => {
             return Some(drop_older(state, run).unwrap_or(Event::RunStarted { run: run.id }));
         }
     };
@@ -95,9 +105,7 @@ fn refused(state: &State, run: &Run, reason: &str, is_skipped: bool) -> Event {
     if is_skipped {
         return end_event(run, Conclusion::Cancelled, Json::null(), Some(Failure::new(OUTDATED, reason)));
     }
-    let message = format!(
-        "{reason}: `orc runs retry {} --force` deploys this older commit anyway",
-        state.top_level(run).id
-    );
+    let message =
+        format!("{reason}: `orc runs retry {} --force` deploys this commit anyway", state.top_level(run).id);
     hold::failed(run, Failure::new("DEPLOYMENT_OUTDATED", message))
 }

@@ -105,6 +105,8 @@ pub enum Lineage {
     Ahead,
     /// The history gives no order, so the newer run wins.
     Unordered,
+    /// It lacks that commit, which another ref has deployed, and it is not evidently newer. Requires [`Rules::V7`].
+    Diverged,
 }
 
 /// One execution of a step with `environment`.

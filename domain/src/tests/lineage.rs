@@ -97,6 +97,16 @@ fn the_history_decides_before_the_age() {
 }
 
 #[test]
+fn a_backport_deploys_only_for_a_person() {
+    let mut cluster = shop();
+    deploy(&mut cluster, 1, tag("v1.10.0"), Lineage::Unordered);
+    deploy(&mut cluster, 2, tag("v1.9.1"), Lineage::Diverged);
+    assert_eq!((latest(&cluster), cluster.run(2).status), ("v1.10.0", RunStatus::Failed));
+    deploy(&mut cluster, 3, forced("v1.9.1"), Lineage::Diverged);
+    assert_eq!(latest(&cluster), "v1.9.1");
+}
+
+#[test]
 fn a_deployment_holds_its_environment_while_it_waits_for_the_host() {
     let mut cluster = shop();
     let [first, second] = [(1, "a"), (2, "b")].map(|(id, name)| {

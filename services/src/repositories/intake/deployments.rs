@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use orc_domain::{
-    DeliveryVia, Environment, GitOrigin, IntakeCommand, Lineage, Run, RunId, State, Text, Timestamp,
+    DeliveryVia, Environment, GitOrigin, IntakeCommand, Lineage, RuleChange, Run, RunId, State, Text,
+    Timestamp,
 };
 use orc_internal::git_host::HostError;
 
@@ -13,7 +14,7 @@ use super::{
     refs::{LAG_MAX, just_delivered},
     turn::{Progress, Turn},
 };
-use crate::repositories::RepositoryError;
+use crate::repositories::{RepositoryError, reference};
 
 /// A run that needs a command of the leader.
 struct Waiting {
@@ -105,9 +106,22 @@ impl Turn<'_> {
             Lineage::RolledBack
         } else if self.contains(Some(sha), &latest.sha).await? {
             Lineage::Ahead
-        } else {
+        } else if latest.reference == reference || self.is_evidently_newer(git, &latest.sha).await? {
             Lineage::Unordered
+        } else {
+            Lineage::Diverged
         }))
+    }
+
+    /// The default branch follows a hotfix, whose commit a squash or a cherry-pick has not brought there.
+    async fn is_evidently_newer(&mut self, git: &GitOrigin, deployed: &str) -> Result<bool, RepositoryError> {
+        let default = reference::of_branch(&self.repository.settings.default_branch);
+        if git.reference() == default || !self.service.cluster.rules().has(RuleChange::SideLinesNeedConsent) {
+            return Ok(true);
+        }
+        self.tips.remove(&default);
+        let tip = self.current_sha(&default).await?;
+        Ok(self.contains(tip.as_ref(), &git.sha).await? && !self.contains(tip.as_ref(), deployed).await?)
     }
 
     async fn any_contains(&self, commits: &[Text], ancestor: &str) -> Result<bool, HostError> {
