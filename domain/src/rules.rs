@@ -111,6 +111,8 @@ pub enum RuleChange {
     BlocksAwaitSlots,
     /// Another ref deploys a commit that lacks the deployed one only for a person, unless the default branch has it.
     SideLinesNeedConsent,
+    /// A run with a list in `git.changed` does not deploy after another ref or a rollback.
+    ChangesFollowEnvironments,
 }
 
 impl RuleChange {
@@ -153,7 +155,8 @@ impl RuleChange {
             | RuleChange::SignalsAreKept
             | RuleChange::ProtectionsNeedRecentSignIn
             | RuleChange::BlocksAwaitSlots
-            | RuleChange::SideLinesNeedConsent => Rules::V7,
+            | RuleChange::SideLinesNeedConsent
+            | RuleChange::ChangesFollowEnvironments => Rules::V7,
         }
     }
 }

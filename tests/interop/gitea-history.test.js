@@ -233,6 +233,42 @@ test("a backport does not move production back, unless a person asks for it", as
   assert.equal(deployed(), "1.9.0 1.10.0 1.9.1 1.10.1");
 });
 
+test("an environment has all parts of the commit that it lists, after a rollback and after a hotfix", async () => {
+  const target = temporaryFolder();
+  const part = (id) => ({ id, if: `git.changed == null || '${id}' in git.changed`, environment: "production", run: `cp ${id} ${target}` });
+  const shop = await connected("parts", { web: "0", api: "0" });
+  await orc("repo", "env", "set", shop.name, "production", "--branches=main,hotfix");
+  const deploy = async (files, options) => endOf(shop, await shop.push(files, options));
+  const live = () => ["web", "api"].map((name) => readFileSync(join(target, name), "utf8")).join(" ");
+  await deploy({ [CI]: file({ push: {} }, ["web", "api"].map(part).map((step) => ({ ...step, needs: [] }))) });
+  const good = await deploy({ web: "1" });
+  assert.deepEqual(good.trigger.git.changed, ["web"]);
+  await deploy({ api: "broken" });
+  await cluster.ended(await orc("runs", "rerun", good.id, "--force", "--quiet"));
+  assert.equal(live(), "1 0");
+
+  await shop.git("branch", "hotfix", good.git.sha);
+  await deploy({ api: "2" });
+  await deploy({ web: "fixed" }, { branch: "hotfix" });
+  await cluster.ended(await orc("repo", "run", shop.name, "--ref=hotfix", "--quiet"));
+  assert.equal(live(), "fixed 0");
+  await deploy({ web: "fixed" });
+  assert.equal(live(), "fixed 2");
+});
+
+test("a run that was superseded before its tests is no base for a skip", async () => {
+  const steps = [{ id: "stage", if: "git.pr == null", environment: "staging", run: "true" }, { ...TEST, if: "success() || git.pr != null" }];
+  const shop = await connected("superseded", {});
+  await orc("repo", "env", "set", shop.name, "staging", "--approvers=ann");
+  const first = await shop.push({ verdict: "bad", [CI]: file({ push: { branches: ["main"] }, pullRequest: { paths: ["verdict"] } }, steps) });
+  await eventually("the run asks", async () => (await runOf(cluster, shop, first)).status === "waiting");
+  const words = await shop.push({ "docs/a": "" }, { branch: "words" });
+  await shop.push({ other: "" });
+  assert.equal((await endOf(shop, first)).conclusion, "gated");
+  await shop.pullRequest("words");
+  await shop.status(words, PULL, "failure");
+});
+
 test("a commit that no worker can take says so, and does not hold up its fix", async () => {
   const shop = await connected("blocked", { [CI]: file({ push: {} }, [{ ...TEST, image: "debian" }]) });
   const blocked = shop.head;

@@ -43,12 +43,19 @@ pub(super) fn decide(state: &State, id: &RunId, lineage: Lineage) -> Option<Even
             let is_same_work = does_same_work(git, &latest.path, &latest.reference, latest.event);
             return Some(refused(state, run, &reason, is_same_work && !is_by_person));
         }
+        (_, Some(latest)) if git.lists_changes && latest.sha != git.sha && !row.follows(git) => {
+            let reason = format!(
+                "the environment `{name}` has got {:.12} since `git.changed` was computed",
+                latest.sha
+            );
+            return Some(needs_force(state, run, &reason, "the whole commit"));
+        }
         // A retry is no consent, because its cause may have been a failed test.
         (Lineage::Diverged, Some(latest)) if !is_by_person || top.earlier.is_some() => {
             let (sha, other) = (&latest.sha, &latest.reference);
             let reason =
                 format!("the environment `{name}` has {sha:.12} of {other}, which {reference} lacks");
-            return Some(refused(state, run, &reason, false));
+            return Some(needs_force(state, run, &reason, "it"));
         }
         (Lineage::Ahead, _) if row.rolled_back.is_empty() => return Some(Event::RunStarted { run: run.id }),
         (
@@ -105,7 +112,11 @@ fn refused(state: &State, run: &Run, reason: &str, is_skipped: bool) -> Event {
     if is_skipped {
         return end_event(run, Conclusion::Cancelled, Json::null(), Some(Failure::new(OUTDATED, reason)));
     }
+    needs_force(state, run, reason, "this older commit")
+}
+
+fn needs_force(state: &State, run: &Run, reason: &str, what: &str) -> Event {
     let message =
-        format!("{reason}: `orc runs retry {} --force` deploys this commit anyway", state.top_level(run).id);
+        format!("{reason}: `orc runs retry {} --force` deploys {what} anyway", state.top_level(run).id);
     hold::failed(run, Failure::new("DEPLOYMENT_OUTDATED", message))
 }

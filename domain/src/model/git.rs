@@ -43,6 +43,8 @@ pub struct GitOrigin {
     /// It does so, and the repository had a grant for them when this run, or one that it repeats, was created.
     /// Only such a run can use the grant, and only such runs share its caches. Never set for a fork.
     pub has_granted_submodules: bool,
+    /// The run has a list in `git.changed`, so it may deploy only a part of its commit.
+    pub lists_changes: bool,
 }
 
 layout! {
@@ -56,6 +58,7 @@ layout! {
     9 since V6: may_repeat_work;
     10 since V6: has_submodules;
     11 since V6: has_granted_submodules;
+    12 since V7: lists_changes;
 }
 
 impl GitOrigin {

@@ -13,7 +13,7 @@ use orc_domain::{
     CreateRun, Definition, DeploymentOrder, Earlier, Origin, Repeat, RuleChange, Rules, Run, RunId,
     RunStatus, StartedBy, StepDef, WorkflowRef,
 };
-use orc_workflow::definition::readers;
+use orc_workflow::definition::{readers, repository::Git};
 use serde_json::{Map, Value};
 use uuid::Uuid;
 
@@ -116,12 +116,15 @@ pub fn again(run: &Run, how: Repeat, rules: Rules) -> CreateRun {
     }
 }
 
-/// With `?force=true`, a repeated run does not keep the age of the earlier run, and may deploy any commit.
+/// With `?force=true`, a repeated run does not keep the age of the earlier run, and may deploy any commit. The
+/// target may then have anything, so the run loses its list of changed paths.
 pub fn apply_force(query: &RepeatQuery, mut create: CreateRun) -> CreateRun {
     if let Some(git) =
         create.origin.git.as_mut().filter(|git| query.force && git.order == DeploymentOrder::ByHistory)
     {
-        Arc::make_mut(git).order = DeploymentOrder::Forced;
+        let git = Arc::make_mut(git);
+        (git.order, git.lists_changes) = (DeploymentOrder::Forced, false);
+        create.origin.trigger = create.origin.trigger.as_ref().map(Git::without_changes);
     }
     CreateRun { age: create.age.filter(|_| !query.force), ..create }
 }

@@ -37,6 +37,19 @@ impl WorkflowFile {
             .is_ok_and(|compiled| compiled.definition.source.as_str().contains("git.changed"))
     }
 
+    /// The environments that the steps name. Some of these texts may have expressions.
+    pub(super) fn environments(&self) -> impl Iterator<Item = &Text> {
+        let steps = self.compiled.iter().flat_map(|compiled| compiled.definition.all_steps());
+        let deployments = steps.filter_map(|step| step.as_block().filter(|block| block.is_deployment));
+        deployments.filter_map(|block| block.concurrency.as_ref()?.group.as_ref())
+    }
+
+    /// Whether a newer run can make a run skip a block, and so the steps after it.
+    pub(super) fn may_be_superseded(&self) -> bool {
+        let mut steps = self.compiled.iter().flat_map(|compiled| compiled.definition.all_steps());
+        steps.any(|step| step.as_block().is_some_and(|block| block.concurrency.is_some()))
+    }
+
     pub(super) fn has_submodules(&self) -> bool {
         self.compiled.as_ref().is_ok_and(|compiled| {
             let source: serde_json::Value =

@@ -1,7 +1,8 @@
 //! Chooses the workflow files that a delivery starts, and those that get a status without a run.
 
 use orc_domain::{
-    Check, GitEvent, GitOrigin, HostKind, Mark, PendingDelivery, RefChange, Repository, Rules, Text, Trust,
+    Check, Environment, GitEvent, GitOrigin, HostKind, Mark, PendingDelivery, RefChange, Repository,
+    RuleChange, Rules, State, Text, Trust,
 };
 use orc_workflow::definition::repository::{FOLDER, is_workflow_path};
 
@@ -76,19 +77,37 @@ impl Turn<'_> {
                         let fits = |paths: &&[String]| {
                             paths.iter().map(String::len).sum::<usize>() <= CHANGED_BYTES_MAX
                         };
-                        changed = own
-                            .paths_for(file)
-                            .filter(|_| reads_changes)
-                            .filter(fits)
-                            .map(<[String]>::to_vec);
+                        let has_list = reads_changes && self.environments_follow(git, file).await?;
+                        changed =
+                            own.paths_for(file).filter(|_| has_list).filter(fits).map(<[String]>::to_vec);
                     }
                 }
             }
+            let lists_changes =
+                changed.is_some() && self.service.cluster.rules().has(RuleChange::ChangesFollowEnvironments);
+            let git = GitOrigin { path: file.path.clone(), lists_changes, ..git.clone() };
             let details =
                 Details { head: head.clone(), before: before.clone(), changed, ..Details::default() };
-            selection.starts.push((file, GitOrigin { path: file.path.clone(), ..git.clone() }, details));
+            selection.starts.push((file, git, details));
         }
         Ok(selection)
+    }
+
+    /// Whether each environment to which the file may deploy this commit [follows](Environment::follows) its ref.
+    async fn environments_follow(
+        &self,
+        git: &GitOrigin,
+        file: &WorkflowFile,
+    ) -> Result<bool, RepositoryError> {
+        let (git, names) = (git.clone(), Vec::from_iter(file.environments().cloned()));
+        let read = move |state: &State| {
+            let is_named = |row: &&Environment| {
+                names.iter().any(|name| *name == row.name || !Environment::is_name(name))
+            };
+            let mut rows = state.environments_of(&git.repo).filter(is_named);
+            rows.all(|row| row.follows(&git) || !row.protection.allows(state.rules(), &git))
+        };
+        Ok(self.service.cluster.inspect(read).await?)
     }
 
     /// The files that the target of a pull request has or had, but the commit does not run. Without a status, a

@@ -4,8 +4,8 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use orc_domain::{
-    DeploymentOrder, Facet, GitEvent, GitOrigin, HostKind, IntakeCommand, Mark, RuleChange, Run, RunId,
-    RunStatus, Text,
+    Conclusion, DeploymentOrder, Facet, GitEvent, GitOrigin, HostKind, IntakeCommand, Mark, RuleChange, Run,
+    RunId, RunStatus, Text,
 };
 use orc_internal::git_host::{Diff, HostError};
 use orc_raft::store::{Group, Query};
@@ -136,7 +136,7 @@ impl Turn<'_> {
         file: &WorkflowFile,
         branch: &Text,
     ) -> Result<Vec<Text>, RepositoryError> {
-        let cluster = &self.service.cluster;
+        let (cluster, has_passed) = (&self.service.cluster, test_of_success(file));
         Ok(if git.pr.is_none() {
             let last = cluster.first_run(self.runs_of(file, Some(branch), |_| true)).await?;
             // The run of a commit that a forced push has withdrawn may have skipped its deployment.
@@ -160,7 +160,8 @@ impl Turn<'_> {
         file: &WorkflowFile,
         branch: &Text,
     ) -> Result<Option<Text>, RepositoryError> {
-        let (cluster, query) = (&self.service.cluster, || self.runs_of(file, Some(branch), has_passed));
+        let (cluster, query) =
+            (&self.service.cluster, || self.runs_of(file, Some(branch), test_of_success(file)));
         let mut found = self.contained(sha, cluster.first_run(query()).await?.as_deref()).await?;
         if found.is_none() {
             let (listed, _) = cluster.list_runs(Query { limit: PASSED_RUNS_MAX, ..query() }).await?;
@@ -239,8 +240,12 @@ impl Turn<'_> {
     }
 }
 
-fn has_passed(run: &Run) -> bool {
-    run.status == RunStatus::Completed
+/// A superseded run is green, although the steps after its deployment have not run.
+fn test_of_success(file: &WorkflowFile) -> fn(&Run) -> bool {
+    match file.may_be_superseded() {
+        true => |run| run.conclusion == Some(Conclusion::Success),
+        false => |run| run.status == RunStatus::Completed,
+    }
 }
 
 /// A refused request for a detail must not keep the commit's files from running.

@@ -60,6 +60,15 @@ impl Git {
         Git::deserialize(trigger.get("git")?).ok()
     }
 
+    /// Returns the trigger with null in `git.changed`.
+    pub fn without_changes(trigger: &Json) -> Json {
+        let mut value: Value = crate::json::parse_stored(trigger.as_str()).unwrap_or_default();
+        match value.pointer_mut("/git/changed").map(Value::take) {
+            Some(Value::Array(_)) => Json::from(value.to_string()),
+            _ => trigger.clone(),
+        }
+    }
+
     /// The default labels of a run. The title is the first line of the message.
     pub fn labels(&self) -> Labels {
         let pr = self.pr.map(|number| number.to_string());
