@@ -113,6 +113,8 @@ pub enum RuleChange {
     SideLinesNeedConsent,
     /// A run with a list in `git.changed` does not deploy after another ref or a rollback.
     ChangesFollowEnvironments,
+    /// The status of a commit is sent again when one of its refs is deleted, or one of its pull requests is closed.
+    RemovedRefsStopCounting,
 }
 
 impl RuleChange {
@@ -156,7 +158,8 @@ impl RuleChange {
             | RuleChange::ProtectionsNeedRecentSignIn
             | RuleChange::BlocksAwaitSlots
             | RuleChange::SideLinesNeedConsent
-            | RuleChange::ChangesFollowEnvironments => Rules::V7,
+            | RuleChange::ChangesFollowEnvironments
+            | RuleChange::RemovedRefsStopCounting => Rules::V7,
         }
     }
 }

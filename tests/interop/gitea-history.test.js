@@ -269,6 +269,25 @@ test("a run that was superseded before its tests is no base for a skip", async (
   await shop.status(words, PULL, "failure");
 });
 
+test("a closed pull request and a deleted tag no longer keep their commit red", async () => {
+  const steps = [{ id: "right", condition: "git.tag == null && git.base != 'wrong'", onFalse: "fail" }];
+  const shop = await connected("mistakes", { [CI]: file({ push: { branches: ["main"], tags: ["*"] }, pullRequest: {} }, steps) });
+  const main = shop.head;
+  await shop.status(main, PUSH, "success");
+  await shop.tag("typo", main);
+  await shop.status(main, PUSH, "failure");
+  await shop.git("push", "origin", ":refs/tags/typo");
+  await shop.status(main, PUSH, "success");
+
+  await shop.push({}, { branch: "wrong" });
+  const sha = await shop.push({ feature: "" }, { branch: "topic" });
+  const mistake = await shop.pullRequest("topic", { base: "wrong" });
+  await shop.status(sha, PULL, "failure");
+  await shop.call("PATCH", `/pulls/${mistake}`, { state: "closed" });
+  await shop.pullRequest("topic");
+  await shop.status(sha, PULL, "success");
+});
+
 test("a commit that no worker can take says so, and does not hold up its fix", async () => {
   const shop = await connected("blocked", { [CI]: file({ push: {} }, [{ ...TEST, image: "debian" }]) });
   const blocked = shop.head;

@@ -3,8 +3,8 @@
 use alloc::{collections::BTreeSet, format, vec::Vec};
 
 use crate::{
-    CommitStatus, CreateRun, GitEvent, GitOrigin, HostKind, Mark, RuleChange, State, StatusMark, StatusRun,
-    Text,
+    Check, CommitStatus, CreateRun, GitEvent, GitOrigin, HostKind, Mark, RuleChange, RunStatus, State,
+    StatusMark, StatusRun, Text,
 };
 
 /// The limits for one repository. The oldest statuses make room, except the open ones of heads. The number of heads and
@@ -84,6 +84,32 @@ pub(super) fn reported(state: &mut State, key: &Text) {
     status.runs.iter_mut().for_each(|run| run.is_reported = true);
     trim(state, CommitStatus::REPORTED, &status.repo, REPORTED_MAX - 1);
     state.statuses.insert(status.key(CommitStatus::REPORTED), status);
+}
+
+/// Opens the statuses again that a run of the ref may have kept from being green. Precedes the removal of its head.
+pub(super) fn ref_removed(state: &mut State, repo: &Text, reference: &str) {
+    // GitLab keeps the statuses of each ref apart.
+    let is_shared = state.repositories.get(repo).is_some_and(|row| row.settings.host != HostKind::GitLab);
+    let Some(head) =
+        state.head(repo, reference).filter(|_| is_shared && state.has(RuleChange::RemovedRefsStopCounting))
+    else {
+        return;
+    };
+    let is_affected = |status: &CommitStatus| {
+        let check = head.checks.files.get(&status.path);
+        !matches!(check, Some(Check::Ended { status: RunStatus::Completed, .. }))
+            && status.runs.iter().any(|run| *run.reference() == *reference)
+            // An older run of a branch is known only from the host.
+            && (status.runs.len() > 1 || !status.is_of_pull_request)
+    };
+    let rows = [CommitStatus::OPEN, CommitStatus::REPORTED]
+        .into_iter()
+        .flat_map(|stage| state.statuses_below(format!("{stage}{repo} {} ", head.sha).into()));
+    for key in Vec::from_iter(rows.filter(|(_, status)| is_affected(status)).map(|(key, _)| key.clone())) {
+        if let Some(status) = take(state, &key) {
+            open(state, CommitStatus { seq: state.meta.seq, changed_at: state.meta.now, ..status });
+        }
+    }
 }
 
 pub(super) fn repository_removed(state: &mut State, repo: &str) {

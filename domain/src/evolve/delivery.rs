@@ -115,7 +115,10 @@ fn handled(state: &mut State, source: &DeliverySource, delivery: &Delivery, head
                 let head = Head { sha: sha.clone(), is_handled: true, base: base.clone(), checks };
                 set_head(state, repo, reference, Some(head));
             }
-            HeadChange::Remove => set_head(state, repo, reference, None),
+            HeadChange::Remove => {
+                super::commit_status::ref_removed(state, repo, reference);
+                set_head(state, repo, reference, None);
+            }
         }
     }
     let key = source.key();

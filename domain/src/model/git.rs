@@ -106,6 +106,14 @@ impl GitOrigin {
     }
 }
 
+impl crate::StatusRun {
+    /// See [`GitOrigin::reference`].
+    pub fn reference(&self) -> Text {
+        GitOrigin { branch: self.branch.clone(), tag: self.tag.clone(), pr: self.pr, ..GitOrigin::default() }
+            .reference()
+    }
+}
+
 /// The value is stored, so add new variants only at the end.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum GitEvent {

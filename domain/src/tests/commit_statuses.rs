@@ -97,3 +97,18 @@ fn reported_statuses_are_limited_and_go_with_their_repository() {
     cluster.ok(RepositoryCommand::Remove { name: REPO.into() }.into());
     assert!(cluster.state.statuses.is_empty());
 }
+
+#[test]
+fn closing_one_of_two_pull_requests_opens_their_status_again() {
+    use deliveries::{finish, receive, send};
+    let mut cluster = connected(HostKind::Gitea);
+    send(&mut cluster, receive("opened", RefChange::Proposed { sender: None }));
+    send(&mut cluster, finish("opened", HeadChange::Set { sha: "abc".into(), base: None }));
+    for pr in [7, 8] {
+        start(&mut cluster, pr.into(), GitOrigin { branch: None, pr: Some(pr), ..on("") });
+    }
+    cluster.ok(closing(&cluster));
+    send(&mut cluster, receive("closed", RefChange::Removed));
+    send(&mut cluster, finish("closed", HeadChange::Remove));
+    assert_eq!(open(&cluster), [[run_id(7), run_id(8)]]);
+}

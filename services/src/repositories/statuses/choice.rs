@@ -1,7 +1,7 @@
 //! Chooses the run that a commit shows if it is on several refs. GitLab does not need this, since each of its refs
 //! has its own statuses.
 
-use orc_domain::{CommitStatus, GitOrigin, StartedBy, StatusRun, Trust};
+use orc_domain::{CommitStatus, GitOrigin, Intake, StartedBy, State, StatusRun, Text, Trust};
 use orc_internal::{
     commit_status::{Phase, Status},
     git_host::{SentState, SentStatus},
@@ -60,6 +60,43 @@ impl Reporter {
         }
         Ok(false)
     }
+
+    /// Drops the runs of closed pull requests and deleted refs, if another run judges the commit in their place.
+    pub(super) async fn drop_removed(
+        &self,
+        open: &CommitStatus,
+        runs: &mut Vec<(Status, StatusRun)>,
+    ) -> Result<(), Unsent> {
+        if runs.len() < 2 {
+            return Ok(());
+        }
+        let (repo, sha) = (open.repo.clone(), open.sha.clone());
+        let all = Vec::from_iter(runs.iter().map(|(_, run)| run.clone()));
+        let read = move |state: &State| {
+            Vec::from_iter(all.into_iter().filter(|run| is_removed(state, &repo, &sha, run)))
+        };
+        let removed = self.service.cluster.inspect(read).await?;
+        let judges = runs.iter().filter(|(status, run)| {
+            !removed.contains(run) && !matches!(status.phase, Phase::Deleted | Phase::Cancelled)
+        });
+        if let Some(trust) = judges.map(|(_, run)| run.trust).max() {
+            runs.retain(|(_, run)| !removed.contains(run) || (trust == Trust::Fork && run.trust > trust));
+        }
+        Ok(())
+    }
+}
+
+/// A tag that was moved counts as deleted. Beyond the limit of heads, an unknown ref may exist.
+fn is_removed(state: &State, repo: &Text, sha: &Text, run: &StatusRun) -> bool {
+    let reference = run.reference();
+    state.head(repo, &reference).is_none_or(|head| run.tag.is_some() && head.sha != *sha)
+        && state.intakes.get(repo).is_some_and(|intake| {
+            intake.heads.len() + intake.head_count < Intake::HEADS_MAX
+                && intake
+                    .pending
+                    .iter()
+                    .all(|pending| pending.delivery.reference.as_ref() != Some(&reference))
+        })
 }
 
 /// Takes the trust and phase of each run, oldest first. A green run hides a red one only if it is newer and has more

@@ -20,7 +20,7 @@ use orc_actors::while_leader;
 use orc_api::RunReport;
 use orc_domain::{CommitStatus, Event, Mark, Run, State, StatusRun, Text};
 use orc_internal::{
-    commit_status::{InRepository, Queue, Shown},
+    commit_status::{InRepository, Queue, Shown, Status},
     git_host::{HostError, SentStatus, StatusPlace},
     outside::Health,
 };
@@ -93,6 +93,15 @@ struct Tracked {
 }
 
 impl Tracked {
+    /// Whether a status that the removal of a ref has opened again still has the right run on the host.
+    fn has_reported(&self, status: &Status) -> bool {
+        let newest = self.history.iter().flatten().next();
+        self.open.status.runs.iter().all(|run| run.is_reported)
+            && self.shown.is_empty()
+            && self.unsure_until.is_none()
+            && newest.is_some_and(|sent| sent.run_id.as_ref() == Some(&status.run_id))
+    }
+
     fn note_failure(&mut self, error: &HostError) {
         if let HostError::Unavailable { retry_after: None, .. } = error {
             self.unsure_until = Some(Instant::now() + LATE_MAX);

@@ -99,6 +99,9 @@ impl Reporter {
         }
         let stays_red =
             self.add_earlier(&open, one.history.as_deref().unwrap_or_default(), &mut runs).await?;
+        if remote.kind != HostKind::GitLab {
+            self.drop_removed(&open, &mut runs).await?;
+        }
         for (status, run) in &mut runs {
             self.keep_lost_success(remote, &place_of_run(&open, run), run.run, status).await?;
         }
@@ -111,7 +114,7 @@ impl Reporter {
             let is_due = if remote.kind == HostKind::GitLab {
                 !run.is_reported
             } else {
-                Some(index) == decisive(&ranks)
+                Some(index) == decisive(&ranks) && !one.has_reported(&status)
             };
             if is_due && !stays_red {
                 // A cancelled run says nothing about a commit that another branch has skipped. A pull request may
