@@ -305,6 +305,9 @@ pub struct GitView {
     /// The target branch of the pull request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base: Option<String>,
+    /// The commit of the target branch when the run started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub base_sha: Option<String>,
     /// The author. A commit can state any name.
     pub author: String,
     /// The first line of the commit's message.

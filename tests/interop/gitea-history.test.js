@@ -5,7 +5,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 
-import { eventually, scope, startCluster, temporaryFolder } from "./cluster.js";
+import { eventually, scope, startCluster, startProgram, temporaryFolder } from "./cluster.js";
 import { connect, pathOf, runOf, runsOf } from "./gitea/connect.js";
 import { Repository } from "./gitea/repository.js";
 import { startGitea } from "./gitea/server.js";
@@ -286,6 +286,36 @@ test("a closed pull request and a deleted tag no longer keep their commit red", 
   await shop.call("PATCH", `/pulls/${mistake}`, { state: "closed" });
   await shop.pullRequest("topic");
   await shop.status(sha, PULL, "success");
+});
+
+test("a merge is tested with the target's file, unless the pull request changes it", async () => {
+  const merging = (...steps) => ({ [CI]: file({ pullRequest: {} }, steps, { checkout: { merge: true } }) });
+  const shop = await connected("files", merging(TEST));
+  const sloppy = await shop.push({ untidy: "" }, { branch: "sloppy" });
+  const own = await shop.push({ untidy: "", [CI]: `${merging({ ...TEST, id: "own" })[CI]}\n` }, { branch: "own" });
+  await shop.push(merging(TEST, { id: "lint", run: "test ! -e untidy" }));
+  for (const branch of ["sloppy", "own"]) await shop.pullRequest(branch);
+  assert.match((await shop.status(sloppy, PULL, "failure")).description, /at step lint/);
+  assert.deepEqual((await endOf(shop, own)).steps.map(({ id }) => id), ["own"]);
+
+  await shop.git("switch", "sloppy");
+  const args = ["runs", "reproduce", (await runOf(cluster, shop, sloppy)).id, "--step=test"];
+  const local = startProgram(shared, process.env.ORC_BIN, args, { env: { HOME: cluster.folder, ...cluster.env }, cwd: shop.folder });
+  await local.exited;
+  assert.ok(local.output.includes(`git merge ${await shop.git("rev-parse", "main")}`), local.output);
+});
+
+test("a stacked pull request is tested again as soon as its target is merged and deleted", async () => {
+  const shop = await connected("stack", { [CI]: file({ pullRequest: {} }, [{ condition: "git.base == 'lower'", onFalse: "fail" }]) });
+  await shop.push({ lower: "" }, { branch: "lower" });
+  await shop.git("branch", "upper", "lower");
+  const upper = await shop.push({ upper: "" }, { branch: "upper" });
+  const [lower] = [await shop.pullRequest("lower"), await shop.pullRequest("upper", { base: "lower" })];
+  await shop.status(upper, PULL, "success");
+  await eventually("Gitea merges", () => shop.call("POST", `/pulls/${lower}/merge`, { Do: "merge", delete_branch_after_merge: true }).then(() => true));
+  const began = Date.now();
+  await shop.status(upper, PULL, "failure");
+  assert.ok(Date.now() - began < 15_000, "the next comparison has found it");
 });
 
 test("a commit that no worker can take says so, and does not hold up its fix", async () => {

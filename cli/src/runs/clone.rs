@@ -36,6 +36,13 @@ pub(super) fn head_of(file: &Path) -> Option<String> {
     LocalClone::around(file).and_then(|clone| clone.read(&["rev-parse", "HEAD"])).ok()
 }
 
+/// Whether the checked-out commit of the clone around `file` is `sha` or descends from it.
+pub(super) fn contains(file: &Path, sha: &str) -> bool {
+    LocalClone::around(file)
+        .and_then(|clone| clone.read(&["merge-base", "--is-ancestor", "--end-of-options", sha, "HEAD"]))
+        .is_ok()
+}
+
 struct LocalClone {
     root: PathBuf,
 }

@@ -10,7 +10,7 @@ use orc_client::{
 use orc_domain::{ClusterConfig, Definition, StepDef, StepKind};
 use orc_workflow::definition::{
     Compiler,
-    repository::{FOLDER, is_workflow_path},
+    repository::{FOLDER, checkout_has, is_workflow_path},
 };
 use serde_json::{Map, Value};
 
@@ -70,7 +70,9 @@ pub(super) async fn run(
         confirm(global, &question)?;
     }
     let mut trigger = object_of(report.run.trigger.as_ref());
-    out.hint(&use_clone(&file, git, &mut trigger)?);
+    let line = use_clone(&file, git, &mut trigger)?;
+    warn_of_other_tree(&file, git, &compiled.definition);
+    out.hint(&line);
 
     let local = local_cluster(global, client, args.on)?;
     let source = start::source_of(&compiled)?;
@@ -163,10 +165,21 @@ fn use_clone(file: &Path, git: &GitView, trigger: &mut Map<String, Value>) -> Re
         }
         local["fork"] = Value::from(git.fork);
     }
-    if clone::head_of(file).as_ref() != Some(&git.sha) {
-        note(&format!("warning: the run tested another commit. To get it: git checkout {}", git.sha));
-    }
     Ok(line)
+}
+
+/// A clone with other files can pass, which would look like a repair.
+fn warn_of_other_tree(file: &Path, git: &GitView, definition: &Definition) {
+    let sha = &git.sha;
+    match git.base_sha.as_ref().filter(|_| checkout_has(definition, "merge")) {
+        Some(target) if !clone::contains(file, sha) || !clone::contains(file, target) => note(&format!(
+            "warning: the run tested the merge with its target. To get it: git checkout {sha} && git merge {target}"
+        )),
+        None if clone::head_of(file).as_ref() != Some(sha) => {
+            note(&format!("warning: the run tested another commit. To get it: git checkout {sha}"));
+        }
+        Some(_) | None => {}
+    }
 }
 
 /// The worker reads the clone from the disk. The token of the run's cluster must not reach another one.

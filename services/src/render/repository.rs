@@ -119,6 +119,7 @@ pub fn git(cluster: &Cluster, run: &Run) -> Option<GitView> {
     view.tag = git.tag.as_deref().map(str::to_owned);
     view.pr = git.pr;
     view.base = git.base.as_deref().map(str::to_owned);
+    view.base_sha = git.target.as_deref().map(str::to_owned);
     view.author = git.author.to_string();
     view.message = git.message.lines().next().unwrap_or_default().into();
     view.fork = git.is_shown_as_fork();

@@ -7,7 +7,9 @@ use orc_domain::{GitOrigin, Text};
 use orc_internal::git_host::{GitHosts, HostError, Remote};
 use orc_workflow::definition::{
     Compiled, Compiler, DefinitionErrors,
-    repository::{FOLDER, Files, Git, is_workflow_path, missing_files, sources, without_pieces},
+    repository::{
+        FOLDER, Files, Git, checkout_has, is_workflow_path, missing_files, sources, without_pieces,
+    },
 };
 
 use super::turn::Turn;
@@ -23,6 +25,7 @@ const BYTES_MAX: usize = 8 << 20;
 const COMPILED_BYTES_MAX: usize = 64 << 20;
 const REQUESTS_MAX: usize = 4;
 
+#[derive(Clone)]
 pub(in crate::repositories) struct WorkflowFile {
     pub(in crate::repositories) path: Text,
     /// Its own path, and those of the files that it uses.
@@ -51,12 +54,11 @@ impl WorkflowFile {
     }
 
     pub(super) fn has_submodules(&self) -> bool {
-        self.compiled.as_ref().is_ok_and(|compiled| {
-            let source: serde_json::Value =
-                orc_internal::json_text::parse_stored(compiled.definition.source.as_str())
-                    .unwrap_or_default();
-            source["checkout"]["submodules"].as_bool() == Some(true)
-        })
+        self.compiled.as_ref().is_ok_and(|compiled| checkout_has(&compiled.definition, "submodules"))
+    }
+
+    pub(super) fn merges(&self) -> bool {
+        self.compiled.as_ref().is_ok_and(|compiled| checkout_has(&compiled.definition, "merge"))
     }
 
     /// Whether the pushes of a branch start the file.

@@ -10,6 +10,7 @@ pub(super) mod files;
 mod forks;
 mod issue_text;
 mod issues;
+mod merges;
 mod pace;
 mod reactions;
 mod refs;

@@ -35,11 +35,12 @@ impl Turn<'_> {
         pending: &PendingDelivery,
         commit: &Commit,
         files: &'f [WorkflowFile],
+        changes: Option<Changes>,
     ) -> Result<Selection<'f>, RepositoryError> {
         let mut queued = queued_pull_request(&self.repository, &commit.git);
         queued.iter_mut().for_each(|git| git.is_of_merge_queue = self.service.cluster.rules() >= Rules::V6);
         let [head, before] = [&commit.source, &commit.before].map(|text| text.as_deref().map(str::to_owned));
-        let mut selection = Selection::default();
+        let mut selection = Selection { changes, ..Selection::default() };
         for file in files {
             let (mut git, mut changed) = (&commit.git, None);
             match (&file.compiled, pending.change.schedule()) {

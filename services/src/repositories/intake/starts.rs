@@ -71,12 +71,16 @@ impl Turn<'_> {
             }
             files => files?,
         };
+        let tests_merge =
+            commit.git.target.is_some() && !commit.is_of_agent && files.iter().any(WorkflowFile::merges);
+        let changes = if tests_merge { Some(self.changes(commit).await?) } else { None };
+        let files = changes.as_ref().map(|changes| changes.files_of_merge(&files)).unwrap_or(files);
         // The ref may have moved since the request was checked.
         if let Err(error) = inputs::check(&files, pending) {
             return Ok(Some(error.to_string().into()));
         }
         let Selection { mut starts, mut marks, mut reasons, changes } =
-            self.select(pending, commit, &files).await?;
+            self.select(pending, commit, &files, changes).await?;
         if pending.covers_all_files() {
             let missing = self.missing_files(pending, commit, &files, changes).await?;
             marks.extend(missing.into_iter().map(|path| (path, Mark::MissingFile)));

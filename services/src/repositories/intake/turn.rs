@@ -177,7 +177,10 @@ impl Turn<'_> {
         let (reason, head) = match resolved {
             Resolved::Waits => return Ok(Progress::Waits),
             Resolved::Ignored(reason) => (Some(reason.into()), HeadChange::Keep),
-            Resolved::Removed(reason) => (Some(reason.into()), HeadChange::Remove),
+            Resolved::Removed(reason) => {
+                self.recheck_pull_requests(pending.delivery.reference.as_deref().unwrap_or_default()).await?;
+                (Some(reason.into()), HeadChange::Remove)
+            }
             Resolved::Declined(reason, head) => (Some(reason.into()), head),
             Resolved::Reaction(reaction) => (None, self.react(pending, *reaction).await?),
             Resolved::Review(review) => {

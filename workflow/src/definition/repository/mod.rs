@@ -42,6 +42,12 @@ pub fn is_workflow_path(path: &str) -> bool {
     })
 }
 
+/// Whether the file's `checkout` sets this option, such as `merge`.
+pub fn checkout_has(definition: &orc_domain::Definition, option: &str) -> bool {
+    let source: serde_json::Value = crate::json::parse_stored(definition.source.as_str()).unwrap_or_default();
+    source["checkout"][option].as_bool() == Some(true)
+}
+
 /// Like [`is_workflow_path`] for a file on disk.
 pub fn is_in_folder(path: &Path) -> bool {
     let Ok(path) = std::path::absolute(path) else { return false };

@@ -1,0 +1,47 @@
+//! Keeps the checks of a pull request in step with its target branch.
+
+use std::sync::Arc;
+
+use orc_domain::{IntakeCommand, State, Text};
+
+use super::{compare::delivery_of, files::WorkflowFile, skips::Changes, turn::Turn};
+use crate::repositories::{RepositoryError, reference};
+
+impl Changes {
+    /// A file that tests the merge must be the version that the merge has. That is the target's, unless the pull
+    /// request changes the file.
+    pub(super) fn files_of_merge(&self, of_head: &[WorkflowFile]) -> Arc<[WorkflowFile]> {
+        let is_unchanged = |file: &WorkflowFile| file.merges() && self.paths_for(file).is_some();
+        let merged = of_head.iter().filter_map(|own| {
+            let target = self.target.iter().find(|other| other.path == own.path);
+            match target {
+                _ if !is_unchanged(own) => Some(own),
+                Some(other) if !is_unchanged(other) => Some(own),
+                newer_or_deleted => newer_or_deleted,
+            }
+        });
+        merged.cloned().collect()
+    }
+}
+
+impl Turn<'_> {
+    /// Gitea gives the pull requests of a deleted branch another target, and sends no hook. Their old results must not
+    /// allow a merge.
+    pub(super) async fn recheck_pull_requests(&mut self, removed: &str) -> Result<(), RepositoryError> {
+        let Some(branch) = removed.strip_prefix(reference::BRANCHES).map(Text::from) else { return Ok(()) };
+        let repo = self.repository.name.clone();
+        let read = move |state: &State| -> Vec<(Text, Text)> {
+            let open = state.heads_of(&repo, reference::PULL_REQUESTS);
+            let stacked = open.filter(|(_, head)| head.base.as_ref() == Some(&branch));
+            stacked.map(|(name, head)| (name.into(), head.sha.clone())).collect()
+        };
+        for (name, sha) in self.service.cluster.inspect(read).await? {
+            // The host may not have chosen the new target yet.
+            self.pace.is_in_doubt = true;
+            if !self.is_pending(&name) {
+                self.send(IntakeCommand::Receive(Box::new(delivery_of(name, Some(sha))))).await?;
+            }
+        }
+        Ok(())
+    }
+}
