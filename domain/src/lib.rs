@@ -127,6 +127,7 @@ pub use crate::model::reservation::WorkerTokens;
 pub use crate::model::rights::{NOT_GRANTED, Rights};
 pub use crate::model::round::{BlockProgress, BlockStart, ContinuedBlock, Round, RunExtension};
 pub use crate::model::run::{Conclusion, Failure, Group, LostWork, Run, RunStatus};
+pub use crate::model::run_number::RunNumbers;
 pub use crate::model::schedule::{
     DueReason, Missed, Overlap, Schedule, ScheduleEvent, ScheduleSpec, SkipCause, Started, TitledPlan,
 };

@@ -115,6 +115,8 @@ pub enum RuleChange {
     ChangesFollowEnvironments,
     /// The status of a commit is sent again when one of its refs is deleted, or one of its pull requests is closed.
     RemovedRefsStopCounting,
+    /// The runs of a repository's file are numbered.
+    RunsHaveNumbers,
 }
 
 impl RuleChange {
@@ -159,7 +161,8 @@ impl RuleChange {
             | RuleChange::BlocksAwaitSlots
             | RuleChange::SideLinesNeedConsent
             | RuleChange::ChangesFollowEnvironments
-            | RuleChange::RemovedRefsStopCounting => Rules::V7,
+            | RuleChange::RemovedRefsStopCounting
+            | RuleChange::RunsHaveNumbers => Rules::V7,
         }
     }
 }

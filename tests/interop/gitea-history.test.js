@@ -318,6 +318,14 @@ test("a stacked pull request is tested again as soon as its target is merged and
   assert.ok(Date.now() - began < 15_000, "the next comparison has found it");
 });
 
+test("a run has the next number of its file, and its retry keeps it", async () => {
+  const shop = await connected("numbers", { [CI]: file({ push: {} }, [{ env: { N: "${{ run.number }}" }, run: 'echo "build $N"; false' }]) });
+  const runs = [await endOf(shop, shop.head), await endOf(shop, await shop.push({}))];
+  runs.push(await cluster.ended(await orc("runs", "retry", runs[0].id, "--quiet")));
+  assert.deepEqual(runs.map((run) => run.labels.number), ["1", "2", "1"]);
+  assert.match(await orc("runs", "logs", runs[2].id), /build 1$/m);
+});
+
 test("a commit that no worker can take says so, and does not hold up its fix", async () => {
   const shop = await connected("blocked", { [CI]: file({ push: {} }, [{ ...TEST, image: "debian" }]) });
   const blocked = shop.head;

@@ -1,13 +1,13 @@
 //! Decisions about deliveries. A pending delivery starts each workflow file at most once, however often the
 //! leader changes.
 
-use alloc::{boxed::Box, vec, vec::Vec};
+use alloc::{boxed::Box, string::ToString, sync::Arc, vec, vec::Vec};
 
 use crate::{
     Conclusion, CreateRun, Delivery, DeliveryCommand, DeliveryEvent, DeliveryResult, DeliverySource, Event,
     Failure, FileSchedule, GitEvent, GitOrigin, HeadChange, HostKind, Intake, IntakeCommand, Json, Limited,
     Occurrence, PendingDelivery, RefChange, Rejection, Repository, RepositoryRejection, RuleChange, Run,
-    RunStatus, State, Step, StepStatus, Text, USER_LABEL,
+    RunNumbers, RunStatus, State, Step, StepStatus, Text, USER_LABEL,
     command::description::shortened,
     decide::{Decided, job, lineage, run, signal, workflow},
 };
@@ -152,6 +152,11 @@ fn start(
         return Ok(Vec::new());
     }
     let (run, mut create) = (create.id, create.clone());
+    if let Some(intake) = state.intakes.get(&repo).filter(|_| state.has(RuleChange::RunsHaveNumbers)) {
+        let number = intake.run_numbers.next(&git.path);
+        create.origin.git = Some(Arc::new(GitOrigin { run_number: Some(number), ..(**git).clone() }));
+        create.labels.entry(RunNumbers::LABEL.into()).or_insert_with(|| number.to_string().into());
+    }
     if failure.is_some() {
         let (status, ended_at) = (StepStatus::Failed, Some(state.meta.now));
         create.carried = vec![(0, Step { status, ended_at, error: failure.cloned(), ..Step::pending() })];

@@ -18,7 +18,11 @@ pub(super) fn changed(state: &mut State, event: &DeliveryEvent) {
             intake.pending.push((**pending).clone());
         }),
         DeliveryEvent::RunStarted { repo, delivery, path, sha, run } => {
+            let has_number = state.has(RuleChange::RunsHaveNumbers);
             change_intake(state, repo, |intake| {
+                if has_number {
+                    intake.run_numbers.take(path);
+                }
                 let Some(pending) = intake.pending.iter_mut().find(|known| known.delivery.id == *delivery)
                 else {
                     return;
@@ -39,9 +43,7 @@ pub(super) fn changed(state: &mut State, event: &DeliveryEvent) {
         }
         DeliveryEvent::LineageAwaited { run, .. } => state.change_run(*run, |run| run.awaits_lineage = true),
         DeliveryEvent::QueueLeft { run, .. } => state.change_run(*run, Run::leave_group),
-        DeliveryEvent::StatusCheckBegan { repo } => {
-            change_intake(state, repo, |intake| intake.may_have_lost_runs = true)
-        }
+        DeliveryEvent::StatusCheckBegan { repo } => restored(state, repo),
         DeliveryEvent::StatusCheckEnded { repo } => {
             change_intake(state, repo, |intake| intake.may_have_lost_runs = false)
         }
@@ -70,6 +72,16 @@ pub(super) fn changed(state: &mut State, event: &DeliveryEvent) {
             }
         }),
     }
+}
+
+fn restored(state: &mut State, repo: &Text) {
+    let has_numbers = state.has(RuleChange::RunsHaveNumbers);
+    change_intake(state, repo, |intake| {
+        intake.may_have_lost_runs = true;
+        if has_numbers {
+            intake.run_numbers.skip_lost();
+        }
+    });
 }
 
 /// An approval run starts once it is approved, and then asks the leader for the runs of its commit.

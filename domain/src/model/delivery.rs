@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Checks, Command, CreateRun, Failure, GitOrigin, Json, Lineage, Mark, Overlap, Repository,
-    RepositoryRejection, RunId, State, Text, Timestamp, WorkflowName, stored::layout,
+    RepositoryRejection, RunId, RunNumbers, State, Text, Timestamp, WorkflowName, stored::layout,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -125,6 +125,7 @@ pub struct Intake {
     pub may_have_lost_runs: bool,
     /// A pause lasts until the default branch no longer has the schedule.
     pub paused_schedules: BTreeSet<FileScheduleKey>,
+    pub run_numbers: RunNumbers,
 }
 
 layout! {
@@ -133,6 +134,7 @@ layout! {
     4 since V6: head_count;
     5 since V6: may_have_lost_runs;
     6 since V6: paused_schedules;
+    7 since V7: run_numbers;
 }
 
 impl Intake {

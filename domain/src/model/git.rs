@@ -45,6 +45,8 @@ pub struct GitOrigin {
     pub has_granted_submodules: bool,
     /// The run has a list in `git.changed`, so it may deploy only a part of its commit.
     pub lists_changes: bool,
+    /// Counts up for the file. Retries and reruns keep it. Filled in by the rules.
+    pub run_number: Option<u64>,
 }
 
 layout! {
@@ -59,6 +61,7 @@ layout! {
     10 since V6: has_submodules;
     11 since V6: has_granted_submodules;
     12 since V7: lists_changes;
+    13 since V7: run_number;
 }
 
 impl GitOrigin {

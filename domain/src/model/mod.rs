@@ -41,6 +41,7 @@ pub mod reservation;
 pub mod rights;
 pub mod round;
 pub mod run;
+pub(crate) mod run_number;
 pub mod schedule;
 pub mod scheduling;
 pub mod share;

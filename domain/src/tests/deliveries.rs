@@ -427,3 +427,18 @@ fn a_hook_keeps_its_last_deliveries_until_its_workflow_is_deleted() {
     cluster.ok(Command::DeleteWorkflow { name: named("deploy"), expect: Expect::Any });
     assert!(cluster.state.deliveries.is_empty());
 }
+
+#[test]
+fn each_file_counts_its_runs_and_a_restore_repeats_no_number() {
+    let mut cluster = with_delivery();
+    for (run, path) in [(1, "a"), (2, "b"), (3, "a"), (4, "a"), (5, "new")] {
+        if run == 4 {
+            send(&mut cluster, IntakeCommand::AddBaseline { heads: vec![], is_complete: true });
+            cluster.ok(Command::StartFromBackup { token_min: Token(0) });
+        }
+        send(&mut cluster, receive(&run.to_string(), RefChange::Requested));
+        start(&mut cluster, &run.to_string(), run, path, None);
+    }
+    let numbers = [1, 2, 3, 4, 5].map(|run| cluster.run(run).origin.git.as_ref()?.run_number);
+    assert_eq!(numbers, [1, 1, 2, 1_000_003, 1_000_001].map(Some));
+}

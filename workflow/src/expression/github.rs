@@ -49,7 +49,8 @@ fn name_advice(path: &[&str]) -> Option<&'static str> {
         ["github", "base_ref"] => "write `git.base`",
         ["github", "head_ref"] => "write `git.head`",
         ["github", "actor"] => "write `git.author`",
-        ["github", "run_id" | "run_number"] => "write `run.id`",
+        ["github", "run_id"] => "write `run.id`",
+        ["github", "run_number"] => "write `run.number`",
         ["github", "server_url"] => "write `run.url` for the whole link to the run",
         ["github", "workflow"] => {
             "write `run.workflow`, or leave it out of a `group`, which no other file shares"

@@ -415,6 +415,7 @@ impl<'a> Scope<'a> {
         let labels = run.labels.iter().map(|(name, value)| (name.to_string(), Value::from(&**value)));
         json!({
             "id": run.id.to_string(),
+            "number": run.origin.git.as_ref().map_or(Some(0), |git| git.run_number),
             "url": (self.family.url)(run.id),
             "workflow": &*run.workflow,
             "status": run.shown_status(),

@@ -57,8 +57,9 @@ pub(crate) const STEP: [Field; 5] = [
     ("attempts", Scalar),
 ];
 
-const RUN: [Field; 10] = [
+const RUN: [Field; 11] = [
     ("id", Scalar),
+    ("number", Scalar),
     ("url", Scalar),
     ("workflow", Scalar),
     ("status", RUN_STATUS),

@@ -62,5 +62,6 @@ fn intake() -> Intake {
         head_count: 0,
         may_have_lost_runs: false,
         paused_schedules: std::collections::BTreeSet::new(),
+        run_numbers: orc_domain::RunNumbers::default(),
     }
 }

@@ -46,7 +46,7 @@ fn an_expression_that_fails_or_never_holds_names_the_right_form() {
             ("job.services.db.ports == 1", "`$ORC_SERVICE_DB_PORT`"),
             ("version == 1", "`steps.ID.outputs.version`"),
             ("contains(git.message, 'x')", "`a.contains(b)`"),
-            ("run.number == 1", "`run` has no `number`"),
+            ("run.attempt == 1", "`run` has no `attempt`"),
             ("has(git.tga)", "did you mean `tag`?"),
             ("git.branch.name == 'x'", "a single value"),
             ("(git.tag || 'latest') == 'x'", "`CONDITION ? a : b`"),
@@ -54,7 +54,7 @@ fn an_expression_that_fails_or_never_holds_names_the_right_form() {
             ("!git.pr", "`git.pr != null`"),
             ("git.fork || git.tag != '' && !has(git.tag) || inputs.stage == 'live'", ""),
             ("steps.a.outputs.status == 'failure' || steps.a.outputs.ok", ""),
-            ("steps.a.outputs.all.exists(run, run.status == 'odd' || run.number)", ""),
+            ("steps.a.outputs.all.exists(run, run.status == 'odd' || run.attempt)", ""),
             ("size(git.message) > git.message.size() && git.message.matches('a')", ""),
         ],
     );
