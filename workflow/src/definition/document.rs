@@ -240,6 +240,9 @@ fn read_slug(reader: &mut Reader<'_>, root: &Node, name: &str) -> String {
 /// Reads `mode`. The default is `graph` if any step has `needs`, and `sequence` otherwise.
 pub(super) fn read_mode(reader: &mut Reader<'_>, root: &Node, drafts: &[Draft<'_>]) -> Mode {
     let implied = Mode::of(drafts);
+    if root.get("checkout").is_some() {
+        super::environment::warn_of_shared_job(&mut reader.report, drafts);
+    }
     let Some(node) = root.get("mode") else {
         order_warnings::check_inferred_graph(&mut reader.report, drafts);
         if root.get("checkout").is_some() {

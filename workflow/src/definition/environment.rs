@@ -6,11 +6,13 @@ use super::{
     block::wrapper,
     env::holds_secret,
     error::{Report, code},
+    names::{inner_steps, is_script_in},
     publish_warnings::publishes,
     read::Reader,
     step::{Body, Draft},
     template,
     tree::{Node, Value},
+    workspace,
 };
 use crate::expression::uses_status_function;
 
@@ -43,6 +45,27 @@ pub(super) fn wrap(reader: &mut Reader<'_>, draft: &mut Draft<'_>) {
     body.block.is_deployment = true;
     body.block.concurrency = Some(Concurrency::new(Some(Text::from(name)), 1, OnConflict::SkipOutdated));
     draft.body = Body::Block(body);
+}
+
+/// Warns about a deployment at the top of a repository's file that uses the folder of earlier scripts.
+pub(super) fn warn_of_shared_job(report: &mut Report, steps: &[Draft<'_>]) {
+    let is_in_main_job = |step: &&Draft<'_>| {
+        ["workspace", "matrix", "foreach"].iter().all(|field| step.node.get(field).is_none())
+            && inner_steps(step)
+                .into_iter()
+                .chain([*step])
+                .any(|inner| is_script_in(inner, workspace::DEFAULT))
+    };
+    let mut members = steps.iter().filter(is_in_main_job);
+    let Some(first) = members.next() else { return };
+    if let Some((step, node)) = members.find_map(|step| Some((step, step.node.get("environment")?))) {
+        let warning = format!(
+            "`{}` deploys from the folder of `{}`, which a lost worker takes with it: write `workspace: true` on the \
+             deployment, and pass what it deploys with `artifacts` and `files`",
+            step.id, first.id
+        );
+        report.advise(node, &warning);
+    }
 }
 
 /// Warns about a block that enters its environment although one condition skips all its steps that deploy.

@@ -254,7 +254,7 @@ impl StepNames {
     }
 }
 
-fn is_script_in(step: &Draft<'_>, workspace: &str) -> bool {
+pub(super) fn is_script_in(step: &Draft<'_>, workspace: &str) -> bool {
     workspace_of_script(step).is_some_and(|own| &*own.name == workspace)
 }
 

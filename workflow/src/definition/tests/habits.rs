@@ -292,13 +292,26 @@ fn a_script_that_publishes_is_asked_for_its_effects() {
             ("- { id: b, run: npm ci && npm publish }", "`npm publish` can run twice"),
             ("- { id: b, run: ./ci/deploy.sh live }", "`./ci/deploy.sh` can run twice"),
             ("- { id: b, run: npm publish, effects: false }", ""),
-            ("- { id: b, run: npm publish, environment: live }", ""),
+            ("- { id: b, run: npm publish, environment: live, workspace: true }", ""),
             ("- { id: b, effects: true, steps: [{ run: npm publish }] }", ""),
             ("- { id: b, run: npm publish --dry-run }", ""),
             ("- { id: b, run: DIR=target/release; target/release/app; echo npm publish }", ""),
         ],
     );
     check("", &[("- { id: b, run: npm publish }", "")]);
+}
+
+#[test]
+fn a_deployment_in_the_folder_of_earlier_scripts_gets_a_warning() {
+    check(
+        REPOSITORY,
+        &[
+            ("- { id: b, run: x, environment: live }", "`b` deploys from the folder of `a`"),
+            ("- { id: b, steps: [{ run: x }], environment: live }", "`b` deploys from the folder of `a`"),
+            ("- { id: b, run: x, environment: live, workspace: true }", ""),
+            ("- { id: b, http: 'https://live.test/', environment: live }", ""),
+        ],
+    );
 }
 
 #[test]
@@ -408,7 +421,7 @@ fn a_notification_that_misses_a_timeout_gets_a_warning() {
 fn a_dry_run_inside_an_environment_gets_a_warning() {
     let job = |own: &str, other: &str| {
         format!(
-            "- {{ id: b, environment: live, {own} steps: [{other}, {{ if: '!inputs.dry', run: ./deploy.sh }}] }}"
+            "- {{ id: b, environment: live, workspace: true, {own} steps: [{other}, {{ if: '!inputs.dry', run: ./deploy.sh }}] }}"
         )
     };
     check(
