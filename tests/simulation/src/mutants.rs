@@ -8,7 +8,7 @@ use crate::{Args, kinds::Kind, many};
 
 /// The bugs of `bugs.patch` and `git.patch` in `tests/mutants`, each with the faults that reveal it soonest. An
 /// empty list means any mix of faults.
-const BUGS: [(&str, &[Kind]); 25] = [
+const BUGS: [(&str, &[Kind]); 26] = [
     // Log entries are written but not synced.
     ("bug_no_fsync", &[Kind::Power, Kind::PowerAll]),
     // A vote is granted before it is synced to disk.
@@ -51,6 +51,8 @@ const BUGS: [(&str, &[Kind]); 25] = [
     ("bug_git_skips_after_failure", &[]),
     // A later run deploys an ancestor of the deployed commit.
     ("bug_git_deploys_ancestor", &[]),
+    // A tag of an older line replaces the deployed commit.
+    ("bug_git_deploys_backport", &[]),
     // A branch deploys a commit that a forced push has withdrawn.
     ("bug_git_deploys_withdrawn", &[]),
     // A repository is known only by its address.

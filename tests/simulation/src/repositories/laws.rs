@@ -100,9 +100,14 @@ impl Laws<'_> {
         let Some(status) = status else {
             bail!("law 9: {reference} at commit {commit} has no status for {}", file.path())
         };
+        // A restored cluster repeats the failure of a lost run without its description.
+        let earlier = self.repository.statuses_of(commit, file.path(), reference.starts_with(PULLS));
+        let mut of_runs = earlier.filter(|sent| sent.run.is_some() && sent.state == "failure");
+        let is_repeated = status.run.is_none() && self.record.restored.is_some();
+        let cause = of_runs.next().filter(|_| is_repeated).unwrap_or(status);
         let may_fail = !file.passes(self.files(commit))
             || file == File::Probe
-            || status.description.contains("step deploy");
+            || cause.description.contains("step deploy");
         ensure!(
             status.state == "success" || status.state == "failure" && may_fail,
             "law 9: {reference} at commit {commit} ends with {} for {} ({})",
@@ -210,11 +215,20 @@ impl Laws<'_> {
             "law 10: commit {commit} of {reference} replaced its descendant {} at {at:?}",
             last.commit
         );
+        let is_requested = self.record.requests.iter().any(|(_, requested)| requested == reference);
+        if last.reference != *reference && !commits.contains(*commit, last.commit) && !is_requested {
+            let on_main = |commit| self.contained(MAIN, commit, self.asked_after(deployment), *at);
+            ensure!(
+                on_main(*commit).contains(&true) && on_main(last.commit).contains(&false),
+                "law 10: commit {commit} of {reference} replaced {} of another line at {at:?}",
+                last.commit
+            );
+        }
         if let [.., replaced, rollback] = earlier
             && self.record.forced.contains(&rollback.run)
             && rollback.commit != *commit
             && !is_taken_back
-            && !self.record.requests.iter().any(|(_, requested)| requested == reference)
+            && !is_requested
         {
             ensure!(
                 !commits.contains(replaced.commit, *commit),
