@@ -244,6 +244,7 @@ test("an environment has all parts of the commit that it lists, after a rollback
   const good = await deploy({ web: "1" });
   assert.deepEqual(good.trigger.git.changed, ["web"]);
   await deploy({ api: "broken" });
+  assert.match((await cluster.orc(["runs", "rerun", good.id, "--from-step=web", "--force"])).output, /only a part of its commit/);
   await cluster.ended(await orc("runs", "rerun", good.id, "--force", "--quiet"));
   assert.equal(live(), "1 0");
 

@@ -116,7 +116,9 @@ fn refused(state: &State, run: &Run, reason: &str, is_skipped: bool) -> Event {
 }
 
 fn needs_force(state: &State, run: &Run, reason: &str, what: &str) -> Event {
+    // A retry would reuse the steps that `git.changed` has skipped.
+    let verb = if run.origin.git.as_ref().is_some_and(|git| git.lists_changes) { "rerun" } else { "retry" };
     let message =
-        format!("{reason}: `orc runs retry {} --force` deploys {what} anyway", state.top_level(run).id);
+        format!("{reason}: `orc runs {verb} {} --force` deploys {what} anyway", state.top_level(run).id);
     hold::failed(run, Failure::new("DEPLOYMENT_OUTDATED", message))
 }

@@ -46,14 +46,15 @@ impl Environment {
         (1..=64).contains(&text.len()) && text.bytes().all(is_legal)
     }
 
-    /// Whether the target has only what the runs of this commit's ref have deployed in their order. Otherwise, the
+    /// Whether the target has only what the runs of this file and ref have deployed in their order. Otherwise, the
     /// changes since the last of these runs say nothing about the target.
     pub fn follows(&self, git: &GitOrigin) -> bool {
         self.rolled_back.is_empty()
-            && self
-                .latest
-                .as_ref()
-                .is_none_or(|latest| latest.reference == git.reference() && latest.event != GitEvent::Manual)
+            && self.latest.as_ref().is_none_or(|latest| {
+                latest.reference == git.reference()
+                    && latest.path == git.path
+                    && latest.event != GitEvent::Manual
+            })
     }
 
     /// No repository has a colon in its name.

@@ -108,10 +108,11 @@ fn a_backport_deploys_only_for_a_person() {
 
 #[test]
 fn a_list_of_changes_is_not_deployed_after_another_ref() {
-    for (between, deployed) in [("main", "merge"), ("hotfix", "fix")] {
+    for (between, path, deployed) in [("main", "", "merge"), ("hotfix", "", "fix"), ("main", "other", "fix")]
+    {
         let mut cluster = shop();
         let on = |name: &str, sha| GitOrigin { tag: None, branch: Some(name.into()), ..tag(sha) };
-        deploy(&mut cluster, 1, on(between, "fix"), Lineage::Unordered);
+        deploy(&mut cluster, 1, GitOrigin { path: path.into(), ..on(between, "fix") }, Lineage::Unordered);
         deploy(&mut cluster, 2, GitOrigin { lists_changes: true, ..on("main", "merge") }, Lineage::Ahead);
         assert_eq!(latest(&cluster), deployed);
     }

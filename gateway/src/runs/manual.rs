@@ -60,8 +60,10 @@ pub async fn play(gateway: Arc<Gateway>, call: Call) -> Answered {
         gateway.cluster.wait_applied(outcome.rev).await?;
         run = gateway.run(run.id).await?;
     }
-    let wanted =
-        gateway.plan_play(&run, &definition, step, &path).await.map(|create| apply_force(&query, create));
+    let wanted = gateway
+        .plan_play(&run, &definition, step, &path)
+        .await
+        .and_then(|create| apply_force(&query, create));
     let (accepted, started) =
         gateway.start_or_replay(&call, wanted.map(|create| (create, definition))).await?;
     let reply = match started.deduplicated {

@@ -118,15 +118,22 @@ pub fn again(run: &Run, how: Repeat, rules: Rules) -> CreateRun {
 
 /// With `?force=true`, a repeated run does not keep the age of the earlier run, and may deploy any commit. The
 /// target may then have anything, so the run loses its list of changed paths.
-pub fn apply_force(query: &RepeatQuery, mut create: CreateRun) -> CreateRun {
+pub fn apply_force(query: &RepeatQuery, mut create: CreateRun) -> Result<CreateRun, Refusal> {
+    let reuses_results =
+        !create.carried.is_empty() || !create.kept.is_empty() || create.starts_over == Some(false);
     if let Some(git) =
         create.origin.git.as_mut().filter(|git| query.force && git.order == DeploymentOrder::ByHistory)
     {
+        if let Some(earlier) = create.earlier.filter(|_| git.lists_changes && reuses_results) {
+            let detail = "the results of this run depend on `git.changed`, so they may cover only a part of its commit";
+            return Err(Refusal::new(codes::INVALID_TRANSITION, detail)
+                .hint(format!("deploy the whole commit: `orc runs rerun {} --force`", earlier.run)));
+        }
         let git = Arc::make_mut(git);
         (git.order, git.lists_changes) = (DeploymentOrder::Forced, false);
         create.origin.trigger = create.origin.trigger.as_ref().map(Git::without_changes);
     }
-    CreateRun { age: create.age.filter(|_| !query.force), ..create }
+    Ok(CreateRun { age: create.age.filter(|_| !query.force), ..create })
 }
 
 impl Gateway {
@@ -228,7 +235,7 @@ impl Gateway {
 
     async fn repeat(&self, call: &Call, wanted: Result<(CreateRun, Arc<Definition>), Refusal>) -> Answered {
         let query = call.added_query::<RepeatQuery>()?;
-        let wanted = wanted.map(|(create, definition)| (apply_force(&query, create), definition));
+        let wanted = wanted.and_then(|(create, definition)| Ok((apply_force(&query, create)?, definition)));
         let (accepted, started) = self.start_or_replay(call, wanted).await?;
         let reply = Reply::json(&self.links.started(&started));
         Ok(created(reply, &started).rev(accepted.rev).replayed(accepted.replayed))

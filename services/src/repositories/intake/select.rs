@@ -100,7 +100,8 @@ impl Turn<'_> {
         git: &GitOrigin,
         file: &WorkflowFile,
     ) -> Result<bool, RepositoryError> {
-        let (git, names) = (git.clone(), Vec::from_iter(file.environments().cloned()));
+        let git = GitOrigin { path: file.path.clone(), ..git.clone() };
+        let names = Vec::from_iter(file.environments().cloned());
         let read = move |state: &State| {
             let is_named = |row: &&Environment| {
                 names.iter().any(|name| *name == row.name || !Environment::is_name(name))
