@@ -5,8 +5,8 @@ use alloc::format;
 
 use crate::{
     AccessCommand, AccessMode, AccessRejection, Author, Caller, Command, ComponentId, CreateRun, Event,
-    LOCAL_NAME, MessageCommand, Rejection, RepositoryCommand, RuleChange, SignInCommand, State, TaskId, Text,
-    Token, TokenKind, USER_LABEL,
+    Expect, LOCAL_NAME, MessageCommand, Rejection, RepositoryCommand, RuleChange, SignInCommand, State,
+    TaskId, Text, Token, TokenKind, USER_LABEL,
     decide::{Decided, access, component, legacy, trust},
     model::component::{REPOSITORIES_LABEL, WORKFLOWS_LABEL},
     state::access::add_starter,
@@ -111,7 +111,7 @@ fn changes_protection(command: &Command) -> bool {
         },
         Command::Repository(command) => matches!(
             **command,
-            RepositoryCommand::Put { credentials: None, .. }
+            RepositoryCommand::Put { expect: Expect::Any | Expect::Present | Expect::Version(_), .. }
                 | RepositoryCommand::SetEnvironment { .. }
                 | RepositoryCommand::RemoveEnvironment { .. }
                 | RepositoryCommand::ReleaseEnvironment { .. }

@@ -182,7 +182,7 @@ fn an_old_sign_in_cannot_remove_the_need_for_an_approval() {
         RepositoryCommand::SetEnvironment { name: name.clone(), environment: "prod".into(), change }.into(),
         RepositoryCommand::ReleaseEnvironment { name: name.clone(), environment: "prod".into() }.into(),
         RepositoryCommand::RemoveEnvironment { name: name.clone(), environment: "prod".into() }.into(),
-        put(None, Expect::Any),
+        put(Some(sealed.clone()), Expect::Any),
         AccessCommand::SetSecret { name: "KEY".into(), sealed, workflows: vec![] }.into(),
         AccessCommand::DeleteSecret { name: "KEY".into() }.into(),
         AccessCommand::SetMode { mode: AccessMode::Open, audit_all: None }.into(),
