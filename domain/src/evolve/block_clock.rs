@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 
 use super::{flow::change_block, run::step_defs};
 use crate::{
-    Event, RuleChange, Run, RunId, RunStatus, State, StepKind, StepStatus, TaskId, TaskStatus,
-    model::run::CLOCK_STOPPED,
+    Event, RuleChange, Run, RunId, RunStatus, SchedulingEvent, State, StepKind, StepStatus, TaskId,
+    TaskStatus, model::run::CLOCK_STOPPED,
 };
 
 /// Follows every event.
@@ -14,12 +14,16 @@ pub(super) fn after(state: &mut State, event: &Event) {
     if state.workspaces.is_empty() {
         return;
     }
-    if let Event::StepStarted { run, .. }
-    | Event::StepEnded { run, .. }
-    | Event::TaskAssigned { task: TaskId::Step(run, _), .. } = event
-        && state.has(RuleChange::BlocksAwaitSlots)
-    {
-        settle(state, *run);
+    let run = match event {
+        Event::StepStarted { run, .. } | Event::StepEnded { run, .. } => Some(*run),
+        Event::TaskAssigned { task, .. }
+        | Event::TaskRequeued { task }
+        | Event::AttemptFailed { task, .. } => task.step().map(|(run, _)| run),
+        Event::Scheduling(SchedulingEvent::Job(event)) => event.run(),
+        _ => None,
+    };
+    if let Some(run) = run.filter(|_| state.has(RuleChange::BlocksAwaitSlots)) {
+        settle(state, run);
     }
 }
 

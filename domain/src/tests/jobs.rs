@@ -212,6 +212,9 @@ fn the_clock_of_a_block_starts_with_its_first_script() {
         cluster.ok(Command::RecordEvaluation { run: run_id(1), point: EvalPoint::Step(0), evaluation });
         cluster.pass(Duration::from_secs(100));
         let inner = cluster.state.indexes.children(&run_id(1)).next().expect("the block still waits");
+        hire(&mut cluster, BOB, 1, &[]);
+        leave(&mut cluster, BOB);
+        cluster.pass(Duration::from_secs(100));
         hire(&mut cluster, ANN, 1, &[]);
         cluster.complete(TaskId::Step(inner, 0), "1");
         cluster.pass(Duration::from_secs(work_s));
