@@ -272,13 +272,20 @@ test("a run that was superseded before its tests is no base for a skip", async (
 
 test("a closed pull request and a deleted tag no longer keep their commit red", async () => {
   const steps = [{ id: "right", condition: "git.tag == null && git.base != 'wrong'", onFalse: "fail" }];
-  const shop = await connected("mistakes", { [CI]: file({ push: { branches: ["main"], tags: ["*"] }, pullRequest: {} }, steps) });
+  const shop = await connected("mistakes", { [CI]: file({ push: { branches: ["main"], tags: ["*"], paths: ["**", "!docs"] }, pullRequest: {} }, steps) });
   const main = shop.head;
   await shop.status(main, PUSH, "success");
   await shop.tag("typo", main);
   await shop.status(main, PUSH, "failure");
   await shop.git("push", "origin", ":refs/tags/typo");
   await shop.status(main, PUSH, "success");
+
+  const skipped = await shop.push({ "docs/a": "" });
+  await shop.status(skipped, PUSH, "success");
+  await shop.tag("moved", skipped);
+  await shop.status(skipped, PUSH, "failure");
+  await shop.git("push", "--force", "origin", `${main}:refs/tags/moved`);
+  assert.equal((await shop.status(skipped, PUSH, "success")).description, "Skipped");
 
   await shop.push({}, { branch: "wrong" });
   const sha = await shop.push({ feature: "" }, { branch: "topic" });

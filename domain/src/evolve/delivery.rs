@@ -124,6 +124,11 @@ fn handled(state: &mut State, source: &DeliverySource, delivery: &Delivery, head
         match head {
             HeadChange::Keep => {}
             HeadChange::Set { sha, base } => {
+                if reference.starts_with("refs/tags/")
+                    && state.head(repo, reference).is_some_and(|old| old.sha != *sha)
+                {
+                    super::commit_status::ref_removed(state, repo, reference);
+                }
                 let head = Head { sha: sha.clone(), is_handled: true, base: base.clone(), checks };
                 set_head(state, repo, reference, Some(head));
             }

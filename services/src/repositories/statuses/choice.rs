@@ -62,13 +62,16 @@ impl Reporter {
     }
 
     /// Drops the runs of closed pull requests and deleted refs, if another run judges the commit in their place.
+    /// Returns whether only such runs are left, and one of them has failed.
     pub(super) async fn drop_removed(
         &self,
         open: &CommitStatus,
         runs: &mut Vec<(Status, StatusRun)>,
-    ) -> Result<(), Unsent> {
-        if runs.len() < 2 {
-            return Ok(());
+    ) -> Result<bool, Unsent> {
+        let has_failure =
+            runs.iter().any(|(status, _)| matches!(status.phase, Phase::Failed | Phase::TimedOut));
+        if runs.len() < 2 && !has_failure {
+            return Ok(false);
         }
         let (repo, sha) = (open.repo.clone(), open.sha.clone());
         let all = Vec::from_iter(runs.iter().map(|(_, run)| run.clone()));
@@ -82,7 +85,7 @@ impl Reporter {
         if let Some(trust) = judges.map(|(_, run)| run.trust).max() {
             runs.retain(|(_, run)| !removed.contains(run) || (trust == Trust::Fork && run.trust > trust));
         }
-        Ok(())
+        Ok(has_failure && runs.iter().all(|(_, run)| removed.contains(run)))
     }
 }
 

@@ -136,6 +136,10 @@ pub(super) fn was_skipped(sent: &[SentStatus]) -> bool {
     sent.iter().find(decides).is_some_and(|status| status.state == SentState::Green)
 }
 
+pub(super) fn is_skip(sent: &SentStatus) -> bool {
+    sent.run_id.is_none() && sent.state == SentState::Green
+}
+
 /// Whether the file of a pull request waits for an approval, or has not received it.
 pub(in crate::repositories) fn is_unapproved(sent: &[SentStatus]) -> bool {
     matches!(

@@ -99,9 +99,7 @@ impl Reporter {
         }
         let stays_red =
             self.add_earlier(&open, one.history.as_deref().unwrap_or_default(), &mut runs).await?;
-        if remote.kind != HostKind::GitLab {
-            self.drop_removed(&open, &mut runs).await?;
-        }
+        let is_void = remote.kind != HostKind::GitLab && self.drop_removed(&open, &mut runs).await?;
         for (status, run) in &mut runs {
             self.keep_lost_success(remote, &place_of_run(&open, run), run.run, status).await?;
         }
@@ -114,15 +112,18 @@ impl Reporter {
             let is_due = if remote.kind == HostKind::GitLab {
                 !run.is_reported
             } else {
-                Some(index) == decisive(&ranks) && !one.has_reported(&status)
+                Some(index) == decisive(&ranks)
             };
             if is_due && !stays_red {
                 // A cancelled run says nothing about a commit that another branch has skipped. A pull request may
                 // have been skipped for another target.
-                let is_skipped = !open.is_of_pull_request
-                    && status.phase == Phase::Cancelled
-                    && one.history.as_deref().is_some_and(marks::was_skipped);
+                let history = one.history.as_deref().filter(|_| !open.is_of_pull_request).unwrap_or_default();
+                let is_skipped = (status.phase == Phase::Cancelled && marks::was_skipped(history))
+                    || (is_void && history.iter().any(marks::is_skip));
                 let status = if is_skipped { marks::status_of(Mark::Skipped) } else { status };
+                if one.has_reported(&status) {
+                    continue;
+                }
                 result = result.and(self.show(hosts, remote, one, place_of_run(&open, &run), &status).await);
                 result = result.and(comment_on_fork(hosts, remote, &open, &run, &status).await);
             }
