@@ -2,29 +2,35 @@
 
 use std::sync::Arc;
 
-use orc_domain::{IntakeCommand, State, Text};
+use orc_domain::{GitOrigin, IntakeCommand, State, Text};
 
 use super::{compare::delivery_of, files::WorkflowFile, skips::Changes, turn::Turn};
 use crate::repositories::{RepositoryError, reference};
 
-impl Changes {
+impl Turn<'_> {
     /// A file that tests the merge must be the version that the merge has. That is the target's, unless the pull
-    /// request changes the file.
-    pub(super) fn files_of_merge(&self, of_head: &[WorkflowFile]) -> Arc<[WorkflowFile]> {
-        let is_unchanged = |file: &WorkflowFile| file.merges() && self.paths_for(file).is_some();
+    /// request changes the file. A file whose version is unknown is left out, and so asks for an update of the branch.
+    pub(super) async fn files_of_merge(
+        &self,
+        git: &GitOrigin,
+        changes: &Changes,
+        of_head: &[WorkflowFile],
+    ) -> Result<Arc<[WorkflowFile]>, RepositoryError> {
+        let may_be_outdated = changes.paths.is_none()
+            && !self.contains(Some(&git.sha), git.target.as_deref().unwrap_or(&git.sha)).await?;
+        let is_unchanged = |file: &WorkflowFile| file.merges() && changes.paths_for(file).is_some();
+        let id = |file: &WorkflowFile| file.compiled.as_ref().ok().map(|compiled| compiled.definition.id);
         let merged = of_head.iter().filter_map(|own| {
-            let target = self.target.iter().find(|other| other.path == own.path);
-            match target {
+            match changes.target.iter().find(|other| other.path == own.path) {
+                Some(other) if may_be_outdated && own.merges() && id(own) != id(other) => None,
                 _ if !is_unchanged(own) => Some(own),
                 Some(other) if !is_unchanged(other) => Some(own),
                 newer_or_deleted => newer_or_deleted,
             }
         });
-        merged.cloned().collect()
+        Ok(merged.cloned().collect())
     }
-}
 
-impl Turn<'_> {
     /// Gitea gives the pull requests of a deleted branch another target, and sends no hook. Their old results must not
     /// allow a merge.
     pub(super) async fn recheck_pull_requests(&mut self, removed: &str) -> Result<(), RepositoryError> {

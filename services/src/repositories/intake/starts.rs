@@ -74,7 +74,10 @@ impl Turn<'_> {
         let tests_merge =
             commit.git.target.is_some() && !commit.is_of_agent && files.iter().any(WorkflowFile::merges);
         let changes = if tests_merge { Some(self.changes(commit).await?) } else { None };
-        let files = changes.as_ref().map(|changes| changes.files_of_merge(&files)).unwrap_or(files);
+        let files = match &changes {
+            Some(changes) => self.files_of_merge(&commit.git, changes, &files).await?,
+            None => files,
+        };
         // The ref may have moved since the request was checked.
         if let Err(error) = inputs::check(&files, pending) {
             return Ok(Some(error.to_string().into()));
