@@ -75,11 +75,11 @@ pub(super) fn changed(state: &mut State, event: &DeliveryEvent) {
 }
 
 fn restored(state: &mut State, repo: &Text) {
-    let has_numbers = state.has(RuleChange::RunsHaveNumbers);
+    let (has_numbers, now) = (state.has(RuleChange::RunsHaveNumbers), state.meta.now);
     change_intake(state, repo, |intake| {
         intake.may_have_lost_runs = true;
         if has_numbers {
-            intake.run_numbers.skip_lost();
+            intake.run_numbers.skip_lost(now);
         }
     });
 }

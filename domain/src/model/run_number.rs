@@ -3,11 +3,13 @@
 use alloc::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
-use crate::Text;
+use crate::{Text, Timestamp};
 
 const FILES_MAX: usize = 1_000;
-/// A restored cluster does not know the runs since its backup, and skips this many numbers.
+/// A restored cluster does not know the runs since its backup, and skips at least this many numbers.
 const RESTORE_GAP: u64 = 1_000_000;
+/// The start of 2026. The seconds since then fit into 31 bits, as version codes must, for 68 years.
+const EPOCH: Timestamp = Timestamp(1_767_225_600_000);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunNumbers {
@@ -34,7 +36,27 @@ impl RunNumbers {
         }
     }
 
-    pub(crate) fn skip_lost(&mut self) {
-        self.by_file.values_mut().chain([&mut self.of_others]).for_each(|last| *last += RESTORE_GAP);
+    /// The clock keeps a second restore of the same backup from repeating the numbers of the first.
+    pub(crate) fn skip_lost(&mut self, now: Timestamp) {
+        for last in self.by_file.values_mut().chain([&mut self.of_others]) {
+            *last = (*last).max(now.since(EPOCH).as_secs()) + RESTORE_GAP;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use core::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_later_restore_of_the_same_backup_skips_further() {
+        let after = |hours| {
+            let mut numbers = RunNumbers::default();
+            numbers.skip_lost(EPOCH + Duration::from_hours(hours));
+            numbers.next(&"ci".into())
+        };
+        assert_eq!(after(9_001) - after(9_000), 3_600);
     }
 }

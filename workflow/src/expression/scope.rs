@@ -413,9 +413,8 @@ impl<'a> Scope<'a> {
         let error =
             handled.error.as_ref().map(|error| json!({ "code": &*error.code, "message": &*error.message }));
         let labels = run.labels.iter().map(|(name, value)| (name.to_string(), Value::from(&**value)));
-        json!({
+        let mut object = json!({
             "id": run.id.to_string(),
-            "number": run.origin.git.as_ref().map_or(Some(0), |git| git.run_number),
             "url": (self.family.url)(run.id),
             "workflow": &*run.workflow,
             "status": run.shown_status(),
@@ -425,7 +424,12 @@ impl<'a> Scope<'a> {
             "startedAt": run.started_at.map(|at| at.0),
             "conclusion": handled.handling.as_ref().map(|handling| handling.conclusion.name()),
             "error": error,
-        })
+        });
+        // Older rules number no runs. An expression must then fail, and not build a version without its number.
+        if let Some(number) = run.origin.git.as_ref().map_or(Some(0), |git| git.run_number) {
+            object["number"] = number.into();
+        }
+        object
     }
 
     /// The nearest block whose handlers or compensations are running because the block itself has ended.
