@@ -78,8 +78,9 @@ def test_a_task_that_is_delayed_on_its_way_gets_its_whole_time(scenario, single)
     proxy = scenario.proxy(single.nodes[0])
     worker = scenario.worker(single, [proxy.url])
     worker.run("echo", 7)
-    proxy.delay('"hold"', 3.5)
-    held = worker.hold(timeout=3000)
+    proxy.delay('"hold"', 6)
+    held = worker.hold(timeout=12_000)
+    time.sleep(7)  # beyond the first deadline
     held.release()
     assert (held.outcome(), held.get()["lost"], proxy.fault_count) == (COMPLETED_ONCE, 0, 1)
 
