@@ -58,7 +58,7 @@ function shows(sha, ...expected) {
   });
 }
 
-test("a status only moves forward, and a retry starts it again", async () => {
+test("a status only moves forward, and a rerun starts it again", async () => {
   const first = await push("deploy");
   await shows(first.sha, "main running");
   const { sha, runId } = await push("deploy");
@@ -82,8 +82,8 @@ test("a status only moves forward, and a retry starts it again", async () => {
     [],
   );
 
-  const retry = await cluster.call("POST", `/runs/${runId}/retry`, { failedOnly: false });
-  assert.equal((await shows(sha, "main failed", "main running")).target_url, retry.url);
+  const rerun = await cluster.call("POST", `/runs/${runId}/rerun`, {});
+  assert.equal((await shows(sha, "main failed", "main running")).target_url, rerun.url);
 });
 
 test("tags, branches and the forks of merge requests have their own statuses", async () => {
