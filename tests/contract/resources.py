@@ -118,6 +118,8 @@ class Resources:
             self.call("PUT", "/identity", {"issuer": "https://id.example.test"})
         if operation.id == "resumeRun":
             self.call("POST", f"/runs/{variables['RUN']}/pause")
+        if operation.id == "releaseRun":
+            variables["RUN"] = self._run_with_silent_worker()
         if operation.id == "sendComponentHeartbeat":
             self.call("POST", "/components/trainer/poll", {"wait": 0})
         return variables
@@ -211,6 +213,21 @@ class Resources:
         self.call("POST", "/runs", {"definition": {"name": "Build", "steps": [{"id": "build", "action": worker}]}})
         task = self._receive(worker, "tasks")
         return {"RUNNING_TASK": task["taskId"], "FENCING_TOKEN": str(task["token"])}
+
+    def _run_with_silent_worker(self) -> str:
+        """The worker does not answer the request to stop, so the end of its deployment is uncertain."""
+        worker = self._new_worker()
+        definition = {"name": "Deploy", "steps": [{"id": "deploy", "action": worker, "effects": True}]}
+        run: str = self.call("POST", "/runs", {"definition": definition})["runId"]
+        self._receive(worker, "tasks")
+        self.call("POST", f"/runs/{run}/cancel")
+
+        def is_absent() -> bool:
+            step = self.call("GET", f"/runs/{run}/steps")["items"][0]
+            return bool(step.get("waitingFor", {}).get("reason") == "worker")
+
+        until("the worker to count as absent", is_absent)
+        return run
 
     def _budget(self) -> Variables:
         worker = self._new_worker()
