@@ -321,9 +321,11 @@ test("a stacked pull request is tested again as soon as its target is merged and
   const [lower] = [await shop.pullRequest("lower"), await shop.pullRequest("upper", { base: "lower" })];
   await shop.status(upper, PULL, "success");
   await eventually("Gitea merges", () => shop.call("POST", `/pulls/${lower}/merge`, { Do: "merge", delete_branch_after_merge: true }).then(() => true));
-  const began = Date.now();
   await shop.status(upper, PULL, "failure");
-  assert.ok(Date.now() - began < 15_000, "the next comparison has found it");
+  const { items } = await cluster.call("GET", `${pathOf(shop)}/deliveries`);
+  const [found, deleted] = [items.find(({ sha }) => sha === upper), items.find(({ ref }) => ref === "refs/heads/lower")];
+  // A comparison waits 10 s for a hook before it reports a change.
+  assert.ok(new Date(found.receivedAt) - new Date(deleted.receivedAt) < 10_000, JSON.stringify(items));
 });
 
 test("a run has the next number of its file, and its retry keeps it", async () => {

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use orc_domain::{GitOrigin, IntakeCommand, State, Text};
+use orc_domain::{DeliveryVia, GitOrigin, IntakeCommand, PendingDelivery, State, Text};
 
-use super::{compare::delivery_of, files::WorkflowFile, skips::Changes, turn::Turn};
+use super::{compare::delivery_of, files::WorkflowFile, refs::LAG_MAX, skips::Changes, turn::Turn};
 use crate::repositories::{RepositoryError, reference};
 
 impl Turn<'_> {
@@ -42,12 +42,22 @@ impl Turn<'_> {
             stacked.map(|(name, head)| (name.into(), head.sha.clone())).collect()
         };
         for (name, sha) in self.service.cluster.inspect(read).await? {
-            // The host may not have chosen the new target yet.
-            self.pace.is_in_doubt = true;
             if !self.is_pending(&name) {
                 self.send(IntakeCommand::Receive(Box::new(delivery_of(name, Some(sha))))).await?;
             }
         }
         Ok(())
+    }
+
+    /// The host announces the deletion of a branch before it has chosen the new target.
+    pub(super) async fn awaits_new_target(
+        &self,
+        pending: &PendingDelivery,
+        base: &str,
+    ) -> Result<bool, RepositoryError> {
+        let is_recent = self.service.cluster.now().since(pending.delivery.received_at) < LAG_MAX;
+        Ok(pending.delivery.via == DeliveryVia::Poll
+            && is_recent
+            && self.head(&reference::of_branch(base)).await?.is_none())
     }
 }

@@ -175,7 +175,8 @@ impl Turn<'_> {
             return Ok(Resolved::Ignored("the pull request has another target branch now"));
         }
         if is_repeated(pending, head.as_ref(), Some(base.as_str())) {
-            return Ok(Resolved::Ignored(REPEATED));
+            let waits = self.awaits_new_target(pending, &base).await?;
+            return Ok(if waits { Resolved::Waits } else { Resolved::Ignored(REPEATED) });
         }
         let event = if pending.inputs.is_some() { GitEvent::Manual } else { GitEvent::PullRequest };
         let (mut git, _) =
