@@ -120,15 +120,15 @@ test("an issue becomes the approved commit, although a worker and the leader are
   assert.match(model.received.fix, /expected 5, got 6/);
   await whileLive(runId, "the fix, made in the sandbox, is stored", () => hasLogged(/in-\/workspace.*Stored a checkpoint/s));
   await whileLive(runId, "three answers are recorded", async () => (await read(runId)).costUsd === usd(3));
-  // A workspace moves after twelve times this period.
+  // A workspace moves after twelve times this period, once another worker is free.
   await setDisconnectGrace("500ms");
   await first.destroy();
+  startAgentWorker(t, model, "second");
   await eventually("the workspace is given up", async () => {
     const { items } = await cluster.call("GET", "/events?types=workflow.workspaceMoved");
     return items.length > 0;
   });
   await setDisconnectGrace("60s");
-  startAgentWorker(t, model, "second");
 
   const question = await approvalOf(runId, ({ request }) => request.kind === "question", WITHIN_MS);
   assert.match(question.request.prompt, /Which version gets the fix/);
