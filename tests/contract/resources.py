@@ -224,7 +224,7 @@ class Resources:
 
         def is_absent() -> bool:
             step = self.call("GET", f"/runs/{run}/steps")["items"][0]
-            return bool(step.get("waitingFor", {}).get("reason") == "worker")
+            return bool(step["waitingFor"] and step["waitingFor"]["reason"] == "worker")
 
         until("the worker to count as absent", is_absent)
         return run
