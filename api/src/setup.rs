@@ -315,7 +315,8 @@ impl WithVars<ComponentMessage> {
         if is_complete && line.ends_with(r#","inTime":true}"#) {
             read.ending.in_time = Some(true);
         } else if matches!(read.message, ComponentMessage::Fail(_))
-            || (is_complete && line.contains("\"inTime\""))
+            || ((is_complete || matches!(read.message, ComponentMessage::Heartbeat(_)))
+                && line.contains("\"inTime\""))
         {
             read.ending = serde_json::from_str(line)?;
         }

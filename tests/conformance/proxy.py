@@ -67,6 +67,12 @@ class Proxy:
         """Holds back the node's bytes for a time, the next `count` times that they contain `text`."""
         self._delay = (text.encode(), seconds, count)
 
+    def go_silent(self) -> None:
+        """Drops all bytes of the open connections, without closing them."""
+        with self._lock:
+            for link in self._links:
+                link.is_silent = True
+
     def make_reads_stale(self) -> None:
         """Adds `consistency=stale` to reads of state keys."""
         self._reads_are_stale = True
@@ -121,7 +127,8 @@ class Proxy:
                 if answer := self._own_answer:
                     link.library.sendall(answer)
                     return
-                link.node.sendall(data)
+                if not link.is_silent:
+                    link.node.sendall(data)
 
     def _pass_http(self, link: "Link", first: bytes, stream: io.BufferedIOBase) -> bytes:
         method, target, version = (first + stream.readline()).decode().split()
@@ -170,7 +177,8 @@ class Proxy:
                 self.fault_count += 1
                 link.library.sendall(data)
                 return
-            link.library.sendall(data)
+            if not link.is_silent:
+                link.library.sendall(data)
 
 
 @dataclass
@@ -180,6 +188,7 @@ class Link:
     library: socket.socket
     node: socket.socket
     loses_answer: bool = False
+    is_silent: bool = False
 
     def run(self, forward: Callable[["Link"], None]) -> None:
         """Forwards one direction. When it ends, so does the other."""

@@ -54,6 +54,24 @@ def test_a_result_that_was_ready_in_time_counts_after_the_deadline(scenario, sho
     assert held.outcome() == COMPLETED_ONCE
 
 
+def test_a_result_counts_although_its_link_went_silent_before_the_deadline(scenario, short_grace):
+    proxy = scenario.proxy(short_grace.nodes[0])
+    held = scenario.worker(short_grace, [proxy.url]).hold(timeout=TIMEOUT_MS)
+    proxy.go_silent()
+    held.release()
+    time.sleep(TIMEOUT_MS / 1000 + 2)
+    proxy.point_to(short_grace.nodes[0])
+    assert held.outcome() == COMPLETED_ONCE
+
+
+def test_a_stuck_handler_times_out_without_a_grace(scenario, single):
+    worker = scenario.worker(single)
+    worker.run("echo", 7)
+    began = time.monotonic()
+    assert worker.run("hang", None, timeout=500, retry={"limit": 1})["error"]["code"] == "TASK_TIMEOUT"
+    assert time.monotonic() - began < 4, "the libraries give a handler 5 s to stop"
+
+
 def test_a_handler_is_stopped_at_its_deadline_during_a_break(scenario, short_grace):
     proxy = scenario.proxy(short_grace.nodes[0])
     worker = scenario.worker(short_grace, [proxy.url])
@@ -79,8 +97,7 @@ def test_a_task_that_is_delayed_on_its_way_gets_its_whole_time(scenario, single)
     worker = scenario.worker(single, [proxy.url])
     worker.run("echo", 7)
     proxy.delay('"hold"', 6)
-    held = worker.hold(timeout=12_000)
-    time.sleep(7)  # beyond the first deadline
+    held = worker.hold(timeout=5000)
     held.release()
     assert (held.outcome(), held.get()["lost"], proxy.fault_count) == (COMPLETED_ONCE, 0, 1)
 

@@ -2797,6 +2797,7 @@ var Attempt = class {
   }
   /** @param {string} reason */
   cancel(reason) {
+    if (!this.#isOver) this.#outlet.send({ type: "heartbeat", attempts: [this.ref], inTime: false });
     this.#interrupt(cancellation(reason));
   }
   /** @param {unknown} error */

@@ -68,6 +68,10 @@ impl HeldAttempts {
         }
     }
 
+    pub(super) fn is_running(&mut self, task: &str, token: u64) -> bool {
+        matches!(self.get(task, token), Some(Attempt { stage: Stage::Running { .. }, .. }))
+    }
+
     /// Asks an attempt to stop. Returns `false` if the attempt is unknown.
     pub(super) fn cancel(&mut self, task: &str, token: u64, reason: &str) -> bool {
         match self.get(task, token) {

@@ -25,7 +25,7 @@ use crate::wire::session::{
     AttemptRef, Bye, ByeReason, CancelOrder, ComponentMessage, Drain, Heartbeat, NOT_LEADER, NodeMessage,
     Reply, TaskOrder, encode_frame,
 };
-use crate::wire::setup::WithSetup;
+use crate::wire::setup::{WithSetup, WithVars};
 use crate::{backoff, leader};
 
 /// How long a drained worker waits for the node's `bye` message.
@@ -503,6 +503,13 @@ impl Runtime {
 
     fn cancel(&mut self, order: CancelOrder) {
         let CancelOrder { task_id, token, reason } = order;
+        if self.held.is_running(&task_id, token) {
+            // The cluster need not wait for a result that was in time.
+            let attempts = vec![AttemptRef { task_id: task_id.clone(), token }];
+            let mut late = WithVars::new(ComponentMessage::from(Heartbeat { attempts }), None);
+            late.ending.in_time = Some(false);
+            self.outbox.push_back(encode_frame([&late]).into());
+        }
         if !self.held.cancel(&task_id, token, &reason) {
             let fail = attempt::failure(task_id.clone(), token, TaskError::cancelled(reason));
             self.held.add_result(task_id, token, encode_frame([&ComponentMessage::Fail(fail)]).into());

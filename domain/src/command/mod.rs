@@ -429,7 +429,7 @@ pub enum Command {
     ReleaseRun {
         run: RunId,
     },
-    /// The attempt's clock has stopped while its worker could not reach the cluster.
+    /// The time that an attempt has left by its worker's clock.
     ExtendAttempt {
         task: TaskId,
         token: Token,

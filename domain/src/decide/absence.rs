@@ -5,6 +5,7 @@
 //!
 //! - A worker never stops an attempt because its connection broke. It stops one at its deadline, or on request.
 //! - It keeps each result until a node has answered, and names its attempts whenever it connects.
+//! - It answers a request to stop, so an attempt times out on its word. Without one, only a working connection proves that.
 //! - Its attempts end with its process. One process at a time has a disk. An id proves nothing: a replacement may take
 //!   it while the first machine is only cut off.
 //!
@@ -194,8 +195,22 @@ fn has_runs_inside(run: &Run, step: StepIx) -> bool {
     )
 }
 
-/// The worker has stopped the attempt's clock while it could not reach the cluster, and has `time_left` on it.
+/// Until when the cluster waits for the report of an attempt that has passed its deadline, if its worker's clock decides.
+/// The connection may have gone silent just before the deadline, and its node needs two heartbeats to notice that.
+pub(super) fn report_deadline(state: &State, task: &Task, failure: &Failure) -> Option<Timestamp> {
+    let worker = state.components.get(&task.assignment.as_ref()?.component)?;
+    let config = state.config();
+    let is_awaited =
+        worker.process.is_some() && task.cancel.is_none() && &*failure.code == task::TASK_TIMEOUT;
+    is_awaited.then(|| state.meta.now + config.heartbeat_interval * 2 + config.disconnect_grace)
+}
+
+/// The worker has `time_left` on the attempt's clock, which stops while the worker cannot reach the cluster.
 pub(super) fn extend(state: &State, task: &Task, time_left: Duration) -> Vec<Event> {
+    // Only a step waits for its handler to stop.
+    if let Some(overdue) = task.overdue.as_ref().filter(|_| time_left.is_zero() && task.id.step().is_none()) {
+        return task::timed_out(state, task, &overdue.failure);
+    }
     let until = state.meta.now + time_left.min(task.timeout) + state.config().disconnect_grace;
     let until = task.total_deadline().map_or(until, |total| total.min(until));
     let is_later = task.due_at().is_some_and(|due| due < until) && !task.is_stopping();

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// An attempt exceeded its time limit.
-const TASK_TIMEOUT: &str = "TASK_TIMEOUT";
+pub(super) const TASK_TIMEOUT: &str = "TASK_TIMEOUT";
 /// A task exceeded its total time limit, which covers all attempts.
 const TOTAL_TIMEOUT: &str = "TOTAL_TIMEOUT";
 /// An attempt missed its heartbeat deadline.
@@ -178,6 +178,8 @@ pub(super) fn renew_grace(state: &State, component: &ComponentId) -> Vec<Event> 
             });
         }
         if let Some(overdue) = &task.overdue {
+            let deadline =
+                deadline.max(absence::report_deadline(state, task, &overdue.failure).unwrap_or_default());
             let overdue = Box::new(Overdue { failure: overdue.failure.clone(), deadline });
             events.push(Event::AttemptStopping { task: task.id, overdue });
         }
@@ -343,15 +345,18 @@ pub(super) fn expire_heartbeat(state: &State, id: TaskId, token: Token) -> Decid
     Ok(time_out(state, task, Failure::new(HEARTBEAT_TIMEOUT, message)))
 }
 
-/// Handles an attempt that has exceeded a time limit. The attempt of a step first gets its grace period.
+/// Handles an attempt that has exceeded a time limit. The attempt of a step first gets its grace period, and so does an
+/// attempt whose worker may have a result that was in time.
 fn time_out(state: &State, task: &Task, failure: Failure) -> Vec<Event> {
-    if state.rules() < Rules::V5 || task.id.step().is_none() {
+    let for_report = absence::report_deadline(state, task, &failure);
+    if state.rules() < Rules::V5 || (task.id.step().is_none() && for_report.is_none()) {
         return timed_out(state, task, &failure);
     }
     if task.overdue.is_some() {
         return Vec::new();
     }
-    let overdue = Box::new(Overdue { failure, deadline: grace_end(state, task) });
+    let deadline = grace_end(state, task).max(for_report.unwrap_or_default());
+    let overdue = Box::new(Overdue { failure, deadline });
     vec![Event::AttemptStopping { task: task.id, overdue }]
 }
 

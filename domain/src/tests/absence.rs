@@ -310,6 +310,7 @@ fn the_worker_decides_whether_a_delayed_result_was_in_time() {
     for (unnoticed, was_in_time, expected) in [
         (0, Some(true), "completed"),
         (25, Some(true), "completed"),
+        (49, Some(true), "completed"),
         (0, Some(false), "TASK_TIMEOUT"),
         (25, Some(false), "TASK_TIMEOUT"),
         (0, None, "completed"),
@@ -321,7 +322,7 @@ fn the_worker_decides_whether_a_delayed_result_was_in_time() {
             open_with(&mut cluster, ANN, process, Labels::new(), Vec::new());
             start(&mut cluster, 1, vec![work(has_effects)], None);
             let held = vec![HeldAttempt { task: step_task(1, 0), token: cluster.token(step_task(1, 0)) }];
-            cluster.pass(unnoticed * SECOND);
+            (0..unnoticed).for_each(|_| cluster.pass(SECOND));
             lose_session(&mut cluster, ANN);
             (0..100).for_each(|_| cluster.pass(SECOND));
             open_with(&mut cluster, ANN, process, Labels::new(), held);
@@ -334,6 +335,40 @@ fn the_worker_decides_whether_a_delayed_result_was_in_time() {
             );
         }
     }
+}
+
+/// Ann has a standalone task whose deadline has just passed.
+fn overdue_task() -> (Cluster, HeldAttempt) {
+    let mut cluster = Cluster::new();
+    hire(&mut cluster, ANN);
+    let new = NewTask { timeout: Some(20 * SECOND), ..new_task(1, "a", &[]) };
+    let task = new.id;
+    cluster.ok(Command::CreateTasks { tasks: vec![new] });
+    let token = cluster.token(task);
+    cluster.pass(20 * SECOND);
+    (cluster, HeldAttempt { task, token })
+}
+
+#[test]
+fn a_link_that_goes_silent_before_the_deadline_does_not_time_out_a_standalone_task() {
+    let (mut cluster, attempt) = overdue_task();
+    (0..30).for_each(|_| cluster.pass(SECOND));
+    lose_session(&mut cluster, ANN);
+    (0..100).for_each(|_| cluster.pass(SECOND));
+    open(&mut cluster, ANN, ANN, ANN, vec![attempt.clone()]);
+    cluster.report(attempt.task, done(), Some(true));
+    assert_eq!((cluster.task(1).status, cluster.task(1).attempts), (TaskStatus::Completed, 1));
+}
+
+#[test]
+fn a_standalone_task_times_out_on_its_workers_word_or_if_a_connected_worker_says_nothing() {
+    let (mut cluster, HeldAttempt { task, token }) = overdue_task();
+    assert_eq!(cluster.task(1).failures, 0);
+    cluster.ok(Command::ExtendAttempt { task, token, time_left: Duration::ZERO });
+    assert_eq!(cluster.task(1).failures, 1);
+    let (mut cluster, _) = overdue_task();
+    cluster.pass(35 * SECOND);
+    assert_eq!(cluster.task(1).failures, 1);
 }
 
 #[test]

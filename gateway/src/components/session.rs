@@ -309,7 +309,12 @@ impl Reader {
                 self.logs.take(log, |task, token| gateway.attempt(caller, task, token).ok()).await;
             }
             ComponentMessage::Heartbeat(beat) => {
-                held(&beat.attempts)?.iter().for_each(|attempt| self.link.attempt_heartbeat(attempt));
+                for attempt in held(&beat.attempts)? {
+                    self.link.attempt_heartbeat(&attempt);
+                    if ending.in_time == Some(false) {
+                        self.results.time_out(attempt).await;
+                    }
+                }
             }
             ComponentMessage::Unknown(_) => {}
             ComponentMessage::Reply(reply) => {

@@ -9,8 +9,8 @@ use orc_api::{
     session::{Accepted, Ack, Complete, Fail, Nack, NodeMessage, Refused, RetryResult, Settled},
 };
 use orc_domain::{
-    AccessRejection, AttemptResult, Command, ComponentId, MessageCommand, MessageId, Outcome, Rejection,
-    TaskId, Token, Unavailable,
+    AccessRejection, AttemptResult, Command, ComponentId, HeldAttempt, MessageCommand, MessageId, Outcome,
+    Rejection, TaskId, Token, Unavailable,
 };
 use serde_json::value::RawValue;
 use tokio::sync::{Semaphore, mpsc};
@@ -63,6 +63,22 @@ impl Results {
         let output = output.as_deref().map(RawValue::get);
         let result = |report: Report<'_>| self.gateway.failed(report, &error, retry_after, output);
         self.propose(AttemptRef { task_id, token }, ending, result).await;
+    }
+
+    /// Ends an overdue standalone task, because its worker has stopped it without a result.
+    pub async fn time_out(&self, HeldAttempt { task, token }: HeldAttempt) {
+        if task.step().is_some() || self.gateway.cluster.task(&task).is_none_or(|task| task.overdue.is_none())
+        {
+            return;
+        }
+        let Ok(permit) = self.permits.clone().acquire_owned().await else { return };
+        let command = Command::ExtendAttempt { task, token, time_left: Duration::ZERO };
+        let (gateway, caller) = (self.gateway.clone(), self.caller.clone());
+        tokio::spawn(async move {
+            // If the proposal is lost, the worker's result ends the attempt a little later.
+            let _ = gateway.propose_as(&caller, None, command).await;
+            drop(permit);
+        });
     }
 
     /// Acknowledges a durable message.

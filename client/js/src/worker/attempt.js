@@ -126,6 +126,8 @@ export class Attempt {
 
   /** @param {string} reason */
   cancel(reason) {
+    // The cluster need not wait for a result that was in time.
+    if (!this.#isOver) this.#outlet.send({ type: 'heartbeat', attempts: [this.ref], inTime: false });
     this.#interrupt(cancellation(reason));
   }
 

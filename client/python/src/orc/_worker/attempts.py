@@ -129,6 +129,9 @@ class Attempts:
             self._held[order["taskId"]] = Attempt(Context(order))
         if attempt := self._find(order):
             self._interrupt(attempt, reason)
+            if attempt.context._was_interrupted and not attempt.result:
+                # The cluster need not wait for a result that was in time.
+                self._outbox.put(encode("heartbeat", attempts=[reference(attempt.id)], inTime=False))
 
     def forget(self, answer: Mapping[str, Any]) -> None:
         """Handles `accepted` and `refused`."""
