@@ -24,7 +24,7 @@ laws: ## the laws over FILES=20000 generated workflow files, from the seed FROM=
 laws-real: setup ## the laws over FILES=200 generated files, with real scripts on a real node
 	LAWS_REAL_FILES=$(or $(FILES),200) LAWS_FROM=$(FROM) cargo quick-test --quiet --test gateway laws:: -- --nocapture
 
-laws-mutants: setup ## whether generated files reveal 14 planted bugs, at least one for each of the laws 1 to 8 and 13
+laws-mutants: setup ## whether generated files reveal 16 planted bugs, at least one for each of the laws 1 to 8 and 13
 	tests/mutants/plant.sh $(MUTANTS)
 	$(IN_MUTANTS) tests/mutants/laws.sh cargo quick-test --quiet --locked --test laws
 
@@ -241,5 +241,5 @@ git-record-check: calm-histories
 	@diff tests/interop/gitea/histories.jsonl $(CALM_HISTORIES) || \
 	  { echo "error: the histories for Gitea have other results now: if these are right, run make git-record" >&2; exit 1; }
 
-mutants: ## whether the simulation finds 26 planted bugs, each within SEEDS=64; ARGS="--bug NAME" for one
+mutants: ## whether the simulation finds 28 planted bugs, each within SEEDS=64; ARGS="--bug NAME" for one
 	@$(MAKE) --no-print-directory sim PATCHED=1 ARGS="--mutants $(or $(SEEDS),64) $(ARGS)"

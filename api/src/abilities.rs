@@ -11,6 +11,8 @@ pub const EXIT_LABEL: &str = "orc.exit";
 pub const GIT_LABEL: &str = "orc.git";
 /// The APIs of models for which the worker has a key, such as `anthropic,openai`, or `none`.
 pub const MODELS_LABEL: &str = "orc.models";
+/// A hash of the worker's folder for workspaces. Workers with the same one can give a job the same path.
+pub const PATHS_LABEL: &str = "orc.paths";
 /// The type of the message that asks a worker to try its key for Claude Code.
 pub const KEY_MESSAGE: &str = "orc.tryKey";
 /// The field of a setup that holds the stored artifacts of a repeated step.
@@ -58,6 +60,7 @@ abilities! {
     BUDGET "orc.budget" = "1" [] "keeps to budgets (a current `orc worker --allow agent` does)";
     CHECKPOINT "orc.checkpoint" = "1" [] "restores checkpoints (a current `orc worker` does)";
     JOB "orc.job" = "1" ["restored"] "continues jobs (a current `orc worker` does)";
+    SEAL "orc.seal" = "1" [] "restores the seals of jobs (a current `orc worker` does)";
     CONTAINER "orc.container" = "true" ["container"] "can start containers (`orc worker --allow run,container`)";
     GPU "orc.gpu" = "true" [] "gives GPUs to containers (`orc worker --allow container --container-gpus`)";
     SANDBOX "orc.sandbox" = "true" ["sandbox"]

@@ -68,6 +68,15 @@ pub struct WorkspaceOrder {
     /// For a script with effects: whether to `store` its files as the checkpoint `orc.effects`, or `restore` them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub effects: Option<String>,
+    /// Whether the job has seals: its checkpoints also hold its homes, and return at their old path.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sealed: bool,
+    /// Whether the attempt only stores a seal, and ignores its action and payload.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub seal: bool,
+    /// Whether the file of a job with seals has an agent. Its checkpoints omit the commit only if the nodes keep it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub agents: bool,
 }
 
 impl WorkspaceOrder {
@@ -82,6 +91,9 @@ impl WorkspaceOrder {
             repeatable: false,
             notice: None,
             effects: None,
+            sealed: false,
+            seal: false,
+            agents: false,
         }
     }
 }

@@ -211,6 +211,11 @@ impl<'a> Transition<'a> {
                 self.record(mailbox::deliver(self.state, run));
                 continue;
             }
+            let restarted = crate::decide::job::restart::next(self.state);
+            if !restarted.is_empty() {
+                self.record(restarted);
+                continue;
+            }
             let next = admit(self.state).or_else(|| suspend_idle(self.state)).or_else(|| assign(self.state));
             let next = next.or_else(|| deliver(self.state));
             let released = release_slot(self.state, next.as_ref());

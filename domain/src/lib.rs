@@ -135,6 +135,7 @@ pub use crate::model::scheduling::{
     BadScheduling, Fairness, Placement, RateLimit, RateWindow, Rotation, SchedulerRow, Scheduling,
     SchedulingEvent, TurnKey, WorkspaceUse,
 };
+pub use crate::model::seal::{FilesAt, Losses, Restart, Reuse, Seals, StepWork};
 pub use crate::model::share::{LastTurns, Load, RepositoryLimits, Resource, Share};
 pub use crate::model::sign_in::{
     Grantee, NewGrant, NewSignIn, SignIn, SignInCommand, SignInFact, SignInRejection,

@@ -4,7 +4,7 @@
 use alloc::{boxed::Box, vec, vec::Vec};
 
 use crate::{
-    CreateRun, Interruption, RuleChange, SessionEnd, Signal, SignalEvent, Task,
+    CreateRun, Interruption, JobEvent, RuleChange, SchedulingEvent, SessionEnd, Signal, SignalEvent, Task,
     decide::groups::{OUTDATED, order::waiting_foreach},
     decide::job::slots::has_its_job,
     decide::mailbox::successor,
@@ -30,6 +30,8 @@ pub(crate) enum FollowUp {
     StartSteps(RunId),
     /// A step ended: start or skip the steps that depend on it. After the last step, end the run.
     AfterStep(RunId, StepIx),
+    /// End a run that has waited for a seal.
+    Finish(RunId),
     /// End or cancel every open step of a run.
     WindDown(RunId),
     /// A task ended: release or fail the tasks that depend on it.
@@ -99,6 +101,15 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
             FollowUp::FeedAll(*run),
             FollowUp::NextHandler(*run),
         ],
+        Event::Scheduling(SchedulingEvent::Job(event)) => match &**event {
+            JobEvent::SealBegun(workspace) | JobEvent::SealEnded { workspace, .. } => {
+                vec![FollowUp::ContinueRun(workspace.run), FollowUp::Finish(workspace.run)]
+            }
+            JobEvent::Restarted { restart, .. } => (restart.steps.iter())
+                .flat_map(|(run, _)| [FollowUp::ContinueRun(*run), FollowUp::StartSteps(*run)])
+                .collect(),
+            _ => Vec::new(),
+        },
         Event::RunPaused { run } => vec![FollowUp::PauseChildren(*run, true)],
         Event::RunEnded { parent: Some(parent), status, conclusion, outputs, failure, .. } => {
             let outcome = outcome_of(*status, outputs, failure.as_ref());
@@ -268,6 +279,13 @@ pub(crate) fn effects_of(state: &State, event: &Event) -> Option<Effect> {
         Event::TaskAssigned { task, component, token, .. } => {
             Some(Effect::DeliverTask { component: component.clone(), task: *task, token: *token })
         }
+        Event::Scheduling(SchedulingEvent::Job(event)) => match &**event {
+            JobEvent::SealAssigned { task, component, token, .. } => {
+                Some(Effect::DeliverTask { component: component.clone(), task: *task, token: *token })
+            }
+            JobEvent::SealEnded { task, failure: Some(reason), .. } => cancel_attempt(state, task, reason),
+            _ => None,
+        },
         Event::TaskCancelRequested { task, reason, .. } => cancel_attempt(state, task, reason),
         Event::AttemptStopping { task, overdue } => cancel_attempt(state, task, &overdue.failure.message),
         Event::AttemptFailed { task, failure, .. }

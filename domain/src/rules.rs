@@ -117,6 +117,8 @@ pub enum RuleChange {
     RemovedRefsStopCounting,
     /// The runs of a repository's file are numbered.
     RunsHaveNumbers,
+    /// A job stores seals, and starts again from the last one with new results. Jobs on older workers keep their record.
+    JobsAreSealed,
 }
 
 impl RuleChange {
@@ -162,7 +164,8 @@ impl RuleChange {
             | RuleChange::SideLinesNeedConsent
             | RuleChange::ChangesFollowEnvironments
             | RuleChange::RemovedRefsStopCounting
-            | RuleChange::RunsHaveNumbers => Rules::V7,
+            | RuleChange::RunsHaveNumbers
+            | RuleChange::JobsAreSealed => Rules::V7,
         }
     }
 }

@@ -15,7 +15,7 @@ use orc_client::{TaskCtx, TaskError, TaskHandler};
 
 use crate::reserve::ReserveGuard;
 use crate::workspaces::space::{Level, Space};
-use crate::{ContainerEngine, Workdir, Workspaces};
+use crate::{ContainerEngine, Workdir};
 
 /// The step's own work has not begun, or its job can start again without a loss.
 pub(crate) const WORKER_UNFIT: &str = "WORKER_UNFIT";
@@ -109,14 +109,12 @@ fn mentions(text: &str, phrases: &[&str]) -> bool {
 
 /// Wraps a handler whose work needs the worker's disk.
 pub(crate) fn guarded(workdir: &Workdir, inner: impl TaskHandler + 'static) -> Arc<dyn TaskHandler> {
-    let engine = workdir.isolation.engine.clone();
-    Arc::new(Guarded { workspaces: workdir.workspaces.clone(), engine, inner: Arc::new(inner) })
+    Arc::new(Guarded { workdir: Arc::new(workdir.clone()), inner: Arc::new(inner) })
 }
 
 #[derive(Clone)]
 struct Guarded {
-    workspaces: Option<Workspaces>,
-    engine: Option<ContainerEngine>,
+    workdir: Arc<Workdir>,
     inner: Arc<dyn TaskHandler>,
 }
 
@@ -129,7 +127,7 @@ impl TaskHandler for Guarded {
     fn worker_labels(&self) -> Vec<(String, String)> {
         let mut labels = self.inner.worker_labels();
         labels.retain(|(name, _)| name != abilities::CHECKOUT.label || GIT_VERSION.is_some());
-        if self.workspaces.is_some() && crate::toolchains::MICROMAMBA.is_some() {
+        if self.workdir.workspaces.is_some() && crate::toolchains::MICROMAMBA.is_some() {
             labels.push(abilities::TOOLS.pair());
         }
         labels
@@ -149,9 +147,11 @@ fn ending_of(error: &TaskError) -> Ending {
 
 impl Guarded {
     fn run_on_disk(&self, ctx: TaskCtx, payload: Raw) -> BoxFuture<'static, Result<Raw, TaskError>> {
-        let Self { workspaces: Some(workspaces), engine, inner } = self.clone() else {
-            return self.inner.run(ctx, payload);
-        };
+        let Some(workspaces) = self.workdir.workspaces.clone() else { return self.inner.run(ctx, payload) };
+        let Self { workdir, inner } = self.clone();
+        if ctx.setup().and_then(|setup| setup.workspace.as_ref()).is_some_and(|order| order.seal) {
+            return async move { crate::checkpoint::seal::store(&ctx, &workdir).await }.boxed();
+        }
         async move {
             let _record = workspaces.record_attempt(&ctx);
             let (space, began, room) = (workspaces.space(), Instant::now(), workspaces.room());
@@ -175,9 +175,9 @@ impl Guarded {
             if result.is_err() {
                 crate::process::confirm_result().await;
             }
-            let result = match (result, engine) {
+            let result = match (result, &workdir.isolation.engine) {
                 (Err(error), Some(engine)) if uses_containers(&ctx) => {
-                    Err(of_engine(&ctx, &engine, began, error).await)
+                    Err(of_engine(&ctx, engine, began, error).await)
                 }
                 (result, _) => result,
             };
@@ -192,6 +192,14 @@ impl Guarded {
         }
         .boxed()
     }
+}
+
+/// Whether another attempt follows without any further help.
+pub(crate) fn is_of_worker(ctx: &TaskCtx, error: &TaskError) -> bool {
+    ctx.is_cancelled()
+        || error.code == WORKER_UNFIT
+        || error.code == "NO_FOLDER"
+        || lacks_space(&error.message)
 }
 
 pub(crate) fn is_of_fork(ctx: &TaskCtx) -> bool {

@@ -121,8 +121,11 @@ pub fn builtin_in(worker: Worker, allow: &[&str], workdir: &Workdir) -> Result<W
     workdir.remove_unused();
     let worker = worker.labels(workdir.workspaces.iter().flat_map(Workspaces::labels));
     let worker = workdir.workspaces.iter().fold(worker, |worker, workspaces| {
-        let labels = [abilities::CHECKPOINT.pair::<&str>(), abilities::JOB.pair()];
-        worker.labels(labels).unfit_while(workspaces.space().fault.subscribe())
+        let labels = [abilities::CHECKPOINT.pair::<&str>(), abilities::JOB.pair(), abilities::SEAL.pair()];
+        worker
+            .labels(labels)
+            .labels([(abilities::PATHS_LABEL, workspaces.paths_id())])
+            .unfit_while(workspaces.space().fault.subscribe())
     });
     let worker = worker.labels(workdir.isolation.labels()).labels(equipment(allow, workdir));
     let worker = if allow.contains(&"agent") { answer_key_tests(worker, workdir) } else { worker };

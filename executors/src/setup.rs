@@ -2,6 +2,7 @@
 //! restores the cache and downloads `files`. Afterwards, it uploads the artifacts and saves the cache.
 
 mod cache;
+mod cache_notes;
 mod cache_paths;
 mod restore;
 mod test_reports;
@@ -169,6 +170,7 @@ impl StepSetup {
             mounted,
             home,
             began_at: SystemTime::now(),
+            checked_out_at: None,
             cache_hit: true,
             unsaved: Vec::new(),
             sources: Sources::default(),
@@ -187,6 +189,8 @@ pub(crate) struct Prepared<'a> {
     mounted: Option<File>,
     home: Option<Home>,
     began_at: SystemTime,
+    /// Artifacts get no earlier time, because `make` would build them again.
+    checked_out_at: Option<SystemTime>,
     /// Whether each cache was restored with its exact key.
     cache_hit: bool,
     unsaved: Vec<CachePart>,
@@ -198,6 +202,11 @@ impl Prepared<'_> {
         let (setup, mut has_written) = (self.setup, false);
         if let Some(checkout) = &setup.checkout {
             self.sources = Box::pin(self.check_out(checkout)).await?;
+            let list =
+                self.dir.workspace.as_ref().map(|workspace| workspace.private.join(crate::checkout::LIST));
+            let listed_at = list.and_then(|list| list.metadata().ok()?.modified().ok());
+            self.checked_out_at =
+                Some(listed_at.unwrap_or_else(SystemTime::now)).filter(|_| setup.restored.is_none());
         }
         let (early, late): (Vec<_>, Vec<_>) =
             setup.cache.iter().partition(|cache| cache.key_files.is_empty());

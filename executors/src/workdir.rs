@@ -183,7 +183,8 @@ impl Workdir {
             isolation.is_required_of_all || (isolation.is_required_of_scripts && ctx.action() == "run");
         if let Some(checkout) = &mut setup.checkout {
             checkout.copies = self.workspaces.as_ref().and_then(Workspaces::copies);
-            checkout.is_stamped = self.has_agents.load(Ordering::Relaxed);
+            checkout.is_stamped =
+                self.has_agents.load(Ordering::Relaxed) || crate::checkpoint::is_sealed(ctx);
         }
         isolation.check(&setup).map(|()| setup)
     }

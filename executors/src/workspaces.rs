@@ -2,7 +2,7 @@
 //!
 //! The workers of a machine share a base folder, in which each locks one numbered root. The cluster knows a
 //! root as a disk. A workspace is the folder `BASE/ROOT/ID/work`, and its attempts lock `BASE/ROOT/ID`.
-//! If it has caches, `stable_paths` keeps its folder `work` in another place.
+//! If it has caches or seals, `stable_paths` keeps its folder `work` in another place.
 
 mod attempts;
 pub(crate) mod copies;
@@ -17,13 +17,14 @@ use std::io::{self, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use orc_api::abilities;
 use orc_client::wire::LogStream;
 use orc_client::wire::setup::WorkspaceOrder;
 use orc_client::{Client, TaskCtx, TaskError};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 use tokio::task::spawn_blocking;
 
 use self::copies::Copies;
@@ -42,6 +43,7 @@ const FOREIGN_RETENTION: Duration = Duration::from_hours(31 * 24);
 /// The maximum number of roots in one base folder.
 const ROOTS_MAX: usize = 10_000;
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(2);
+const SWEEP_INTERVAL: Duration = Duration::from_mins(10);
 const PATH_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The workspace folders of one worker. Pass this value to [`crate::Workdir::with_workspaces`].
@@ -112,6 +114,21 @@ impl Workspaces {
 
     pub(crate) fn base(&self) -> &Path {
         &self.0.base
+    }
+
+    /// The value of [`abilities::PATHS_LABEL`].
+    pub(crate) fn paths_id(&self) -> String {
+        format!("{:.12x}", Sha256::digest(self.0.base.as_os_str().as_encoded_bytes()))
+    }
+
+    /// Gives an empty workspace the path `wanted` if this worker can offer it, and otherwise a path of its own.
+    pub(crate) fn claim_path(&self, id: &str, wanted: Option<&Path>) -> io::Result<()> {
+        let root = &self.0.root.path;
+        if stable_paths::path_of(root, id).is_some() {
+            return Ok(());
+        }
+        remove_tree(&root.join(id).join("work"))?;
+        stable_paths::claim(root, id, wanted.filter(|work| work.ends_with("work")).and_then(Path::parent))
     }
 
     pub(crate) fn space(&self) -> &space::Space {
@@ -320,15 +337,23 @@ impl Root {
             fs::create_dir_all(&folder)?;
         }
         let stable = || stable_paths::path_of(&self.path, id);
-        let paths =
-            (path_name.is_some() || stable().is_some()).then(|| StablePaths::lock(&self.path)).transpose()?;
+        // The seal of a job says which path it needs.
+        let is_new_job = order.sealed && order.create && !order.checkpoint;
+        let has_path = path_name.is_some() || is_new_job || stable().is_some();
+        let paths = has_path.then(|| StablePaths::lock(&self.path, stable().as_deref())).transpose()?;
         let lock = Lock(File::open(&folder)?);
         lock.0.try_lock_shared()?;
         fs::write(folder.join(OWNER_FILE), &order.cluster_id)?;
+        if order.sealed {
+            fs::write(folder.join(crate::checkpoint::SEALED_MARK), "")?;
+        }
         let mut path = folder.join("work");
         if let Some(paths) = &paths {
             if let Some(name) = path_name.filter(|_| stable().is_none() && !path.exists()) {
                 paths.assign(id, name, ended)?;
+            }
+            if is_new_job && stable().is_none() && !path.exists() {
+                stable_paths::claim(&self.path, id, None)?;
             }
             if let Some(stable) = stable() {
                 paths.occupy(id, &stable)?;
@@ -374,8 +399,13 @@ impl Root {
 /// Removes expired workspaces until the claim is dropped. The folders are listed before the cluster is asked.
 /// The cluster records a workspace before its folder exists, so the answer includes every new folder.
 async fn clean_up(claim: Weak<Claim>, client: Client) {
-    let mut reported = BTreeSet::new();
+    let (mut reported, mut swept_at) = (BTreeSet::new(), None::<Instant>);
     while let Some(claim) = claim.upgrade() {
+        if swept_at.is_none_or(|at| at.elapsed() > SWEEP_INTERVAL) {
+            let root = claim.root.path.clone();
+            spawn_blocking(move || stable_paths::collect_orphans(&root)).await.ok();
+            swept_at = Some(Instant::now());
+        }
         let (mut pause, mut stuck) = (CLEANUP_INTERVAL, BTreeSet::new());
         let stock = spawn_blocking(move || claim.stock()).await.unwrap_or_default();
         for (root, folders) in stock.into_iter().filter(|(_, folders)| !folders.is_empty()) {
@@ -423,7 +453,7 @@ fn tidy(folder: &Path, cluster: &str, is_wanted: bool) -> io::Result<()> {
 fn remove_unless_used(folder: &Path) -> io::Result<()> {
     if let Some((root, id)) = folder.parent().zip(folder.file_name().and_then(|id| id.to_str()))
         && let Some(path) = stable_paths::path_of(root, id)
-        && !StablePaths::lock(root)?.leave(id, &path)?
+        && !StablePaths::lock(root, Some(&path))?.leave(id, &path)?
     {
         return Ok(());
     }

@@ -39,7 +39,7 @@ test("no commit gets a false verdict, and no deployment runs twice", { skip: pro
     return { index, isBroken, sha: team.commit(steps(target), { code: `${index}${isBroken ? " " : ""}\n` }) };
   });
   for (const commit of commits) commit.runId = await team.runOf(commit.sha);
-  const counts = { faults: 0, retries: 0, unknown: 0, repeatedSteps: 0 };
+  const counts = { faults: 0, retries: 0, unknown: 0, noVerdict: 0, restarts: 0 };
   const stop = new AbortController();
   const disturbing = disturb(team, counts, stop.signal);
   try {
@@ -54,7 +54,7 @@ test("no commit gets a false verdict, and no deployment runs twice", { skip: pro
 
   const good = commits.filter(({ isBroken }) => !isBroken).map(({ sha, index }) => `${sha} ${index}`);
   assert.deepEqual(team.lines("deployed").sort(), good.sort());
-  assert.ok(counts.faults > 0 && counts.repeatedSteps > 0);
+  assert.ok(counts.faults > 0 && counts.restarts > 0);
   t.diagnostic(JSON.stringify({ commits: COMMITS, ...counts }));
 });
 
@@ -62,9 +62,14 @@ test("no commit gets a false verdict, and no deployment runs twice", { skip: pro
 async function judge(team, commit, counts) {
   const { runId, isBroken, sha, retries = 0 } = commit;
   const run = await eventually("the run ends", () => team.cluster.ended(runId), WITHIN_MS);
-  const { items } = await team.cluster.call("GET", `/runs/${runId}/logs?q=Repeating`);
-  counts.repeatedSteps += items.length;
-  if (isBroken) {
+  const { items } = await team.cluster.call("GET", `/runs/${runId}/logs?q=continues`);
+  counts.restarts += items.length;
+  if (run.error?.code === "WORKSPACE_LOST") {
+    counts.noVerdict++;
+    // Its retry is refused if the deployment has completed.
+    if (team.lines("deployed").some((line) => line.startsWith(sha))) return undefined;
+    return team.retry(runId);
+  } else if (isBroken) {
     assert.equal(run.steps.find(({ id }) => id === "format").output?.exitCode, 1, run.error?.message);
     assert.equal(run.status, "failed");
     if (retries > 0) return undefined;

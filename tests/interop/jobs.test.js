@@ -35,9 +35,9 @@ describe("a job", { concurrency: 3 }, () => {
     team.worker("one", { disk: worker.disk });
 
     await team.assertEnds(runId, "failed");
-    assert.match(await team.orc("runs", "logs", runId), /format attempt 2.*Repeating step `build`.*its worker one went away/);
+    assert.match(await team.orc("runs", "logs", runId), /format attempt 2.*continues from its last seal.*its worker one went away/);
     await team.assertEnds(await team.retry(runId), "failed");
-    assert.deepEqual(["built", "waiting", "deployed"].map((name) => team.lines(name).length), [3, 3, 1]);
+    assert.deepEqual(["built", "waiting", "deployed"].map((name) => team.lines(name).length), [1, 3, 1]);
   });
 
   test("does not pass through a SIGTERM to all processes of its worker", async (t) => {
@@ -106,7 +106,7 @@ describe("a job", { concurrency: 3 }, () => {
 
     await team.assertEnds(runId, "completed");
     assert.deepEqual(team.lines("deployed"), ["one"]);
-    assert.deepEqual(team.lines("keys"), ["of-repository", "of-repository", "of-production"]);
+    assert.deepEqual(team.lines("keys"), ["of-repository", "of-production"]);
   });
 
   test("ends an interrupted deployment with an unknown outcome, until a person retries it", async (t) => {
@@ -203,7 +203,7 @@ describe("a job", { concurrency: 3 }, () => {
     await worker.kill();
     team.worker("two");
 
-    assert.match((await team.assertEnds(runId, "failed")).error.message, /`test.create` failed when it was repeated/);
+    assert.match((await team.assertEnds(runId, "failed")).error.message, /no verdict: the step had passed.*File exists/);
     assert.deepEqual(team.lines("cleaned"), ["ci.yaml"]);
   });
 
@@ -282,7 +282,7 @@ describe("a job", { concurrency: 3 }, () => {
     team.openGate();
     team.worker("two", { flags });
 
-    assert.match((await team.assertEnds(runId, "failed")).error.message, /is lost.*--checkpoint-mib/);
+    assert.match((await team.assertEnds(runId, "failed")).error.message, /has lost the files of `edit`.*--checkpoint-mib/);
     assert.match(await team.orc("runs", "logs", runId), /Warning: the folder cannot move/);
     await team.assertEnds(await team.retry(runId), "completed");
     assert.deepEqual(team.lines("work"), ["two"]);
@@ -323,20 +323,17 @@ describe("a job", { concurrency: 3 }, () => {
     assert.match(await team.orc("runs", "logs", retried.id), /Restored the folder/);
   });
 
-  for (const [name, codes] of [["no", ["EXIT_1"]], ["an", ["WORKSPACE_LOST", "EXIT_1"]]]) {
+  for (const name of ["no", "an"]) {
     test(`with ${name} earlier agent gets no leftovers from the checkpoint of a later one`, async (t) => {
       const team = await startTeam(t);
       await team.orc("repo", "set", "app", "--grant-actions=run,agent");
       team.worker("one", { flags: ["--agent=reader=cat code"] });
       const agent = (id, fields) => ({ id, sandbox: false, agent: { provider: "reader", prompt: "Read" }, ...fields });
       const steps = [BUILD, { id: "format", run: formatter("true") }, agent("explain", { if: "failure()" })];
-      let runId = await team.push(name === "an" ? [agent("first"), ...steps] : steps, { code: "a \n" });
+      const runId = await team.push(name === "an" ? [agent("first"), ...steps] : steps, { code: "a \n" });
       assert.equal((await team.assertEnds(runId, "failed")).steps.at(-1).status, "completed");
 
-      for (const code of codes) {
-        runId = await team.retry(runId);
-        assert.equal((await team.assertEnds(runId, "failed")).error.code, code);
-      }
+      assert.equal((await team.assertEnds(await team.retry(runId), "failed")).error.code, "EXIT_1");
     });
   }
 

@@ -5,6 +5,7 @@ mod cache;
 pub mod calendar;
 pub mod definition;
 pub mod expression;
+pub mod job_order;
 pub mod json;
 pub mod surrogates;
 pub mod text;

@@ -1,4 +1,5 @@
 //! Generates the file of a repository. Each script has its kind as its text, and its position in the variable `AT`.
+//! `SEEN` has the output of an earlier script, whose position is in `FROM`.
 //!
 //! A position such as `/s1/p0` has one part for each level: `s` counts within a sequence, and `p` among parallel work.
 
@@ -33,7 +34,19 @@ struct Generator {
 impl Generator {
     fn steps(&mut self, at: &str, depth: u32) -> Value {
         let length = if depth == 0 { self.random.u32(2..6) } else { self.random.u32(1..4) };
-        (0..length).map(|index| self.step(&format!("{at}{index}"), depth + 1)).collect()
+        let mut steps =
+            Vec::from_iter((0..length).map(|index| self.step(&format!("{at}{index}"), depth + 1)));
+        for index in (1..steps.len()).filter(|_| at.ends_with('s')) {
+            let earlier =
+                steps[..index].iter().rfind(|step| step["run"] == "build" || step["run"] == "deploy");
+            let read = earlier
+                .map(|step| (step["env"]["AT"].clone(), step["id"].as_str().expect("an id").to_owned()));
+            if let Some((from, id)) = read.filter(|_| steps[index]["run"].is_string()) {
+                steps[index]["env"]["FROM"] = from;
+                steps[index]["env"]["SEEN"] = format!("${{{{ steps.{id}.outputs.value }}}}").into();
+            }
+        }
+        steps.into()
     }
 
     fn step(&mut self, at: &str, depth: u32) -> Value {

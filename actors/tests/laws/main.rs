@@ -6,6 +6,7 @@ mod archive;
 #[path = "../../../workflow/tests/laws/cluster.rs"]
 mod cluster;
 mod file;
+mod history;
 mod world;
 
 use std::collections::BTreeMap;
@@ -14,13 +15,14 @@ use world::World;
 
 #[test]
 fn a_failed_repetition_does_not_prevent_the_retry_of_a_run_that_has_deployed() {
-    assert!(World::check(&cluster::compile(&file::generate(4067).to_string()), 4067).contains("red"));
+    assert!(World::check(&cluster::compile(&file::generate(4067).to_string()), 4067, false).contains("red"));
 }
 
 #[test]
 fn a_block_whose_deployment_has_not_run_does_not_prevent_a_second_retry() {
     assert!(
-        World::check(&cluster::compile(&file::generate(15099).to_string()), 15099).contains("green retry")
+        World::check(&cluster::compile(&file::generate(15099).to_string()), 15099, false)
+            .contains("green retry")
     );
 }
 
@@ -32,7 +34,9 @@ fn generated_files_keep_their_verdict_whatever_happens_to_workers() {
     let mut counts = BTreeMap::from(world::EXERCISED.map(|name| (name, 0)));
     for seed in from..from + count {
         let file = file::generate(seed).to_string();
-        let Ok(exercised) = std::panic::catch_unwind(|| World::check(&cluster::compile(&file), seed)) else {
+        let Ok(exercised) =
+            std::panic::catch_unwind(|| World::check(&cluster::compile(&file), seed, seed % 5 != 0))
+        else {
             println!("BROKEN: law 8\n# make laws FROM={seed} FILES=1\n{file}");
             panic!("seed {seed} breaks law 8");
         };
@@ -42,4 +46,5 @@ fn generated_files_keep_their_verdict_whatever_happens_to_workers() {
     // The first 200 files have every case. A few hundred others may lack a rare one.
     let must_cover = count >= if from == 0 { 200 } else { 2_000 };
     assert!(!must_cover || counts.values().all(|count| *count > 0), "a case is missing");
+    assert!(!must_cover || counts["no verdict"] * 20 <= count, "too many runs had no verdict");
 }

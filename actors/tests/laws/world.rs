@@ -3,22 +3,47 @@
 //! Every script writes a file as it begins. A `build` fails if it finds that file, and a `repair` fails unless it
 //! does. Any script fails if it lacks a file that the undisturbed run had at that point.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::LazyLock,
+};
 
 use fastrand::Rng;
 use orc_actors::plan::progress;
 use orc_domain::{
-    Command, ComponentId, CreateRun, Earlier, Effect, EvalPoint, Evaluation, Failure, NodeId,
-    RegisterComponent, Repeat, Rules, Run, RunId, RunStatus, SessionEnd, SessionId, TaskId, Text, Token,
+    ArtifactCommand, ArtifactContent, ArtifactId, ArtifactKind, ArtifactLimits, ArtifactPlace,
+    ArtifactUpload, CheckpointCommand, CheckpointLink, CheckpointPart, CheckpointSubject, Command,
+    ComponentId, CreateRun, Earlier, Effect, EvalPoint, Evaluation, Failure, NodeId, RegisterComponent,
+    Repeat, Rules, Run, RunId, RunStatus, Sealed, SessionEnd, SessionId, Task, TaskId, Text, Token,
 };
-use orc_workflow::definition::{Compiled, repository::Git};
+use orc_workflow::{
+    definition::{Compiled, repository::Git},
+    job_order,
+};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::{archive, cluster::Cluster, file};
+use crate::{
+    archive,
+    cluster::Cluster,
+    file,
+    history::{History, Values},
+};
 
-pub const EXERCISED: [&str; 7] =
-    ["green", "red", "green retry", "late retry", "repeated step", "step while draining", "unknown outcome"];
+pub const EXERCISED: [&str; 12] = [
+    "green",
+    "red",
+    "green retry",
+    "late retry",
+    "repeated step",
+    "step while draining",
+    "unknown outcome",
+    "seal",
+    "restore",
+    "restart",
+    "no verdict",
+    "refused retry",
+];
 const LABELS: &str = "setup=1 script=2 cache=2 checkout=1 job=1";
 /// More faults could exceed the limits on the attempts of one step.
 const FAULTS_MAX: u32 = 4;
@@ -32,6 +57,18 @@ struct Attempt {
     error: Option<&'static str>,
     /// The position of a deployment.
     deploys: Option<String>,
+    work: Work,
+}
+
+enum Work {
+    Script {
+        at: String,
+        job: String,
+        value: u64,
+        seen: Vec<(String, u64)>,
+    },
+    /// The files that a seal stores.
+    Seal(Values),
 }
 
 pub struct World<'a> {
@@ -41,7 +78,13 @@ pub struct World<'a> {
     /// The disk of each running worker.
     workers: BTreeMap<ComponentId, Text>,
     /// The files, by disk and workspace.
-    folders: BTreeMap<(Text, Text), BTreeSet<String>>,
+    folders: BTreeMap<(Text, String), Values>,
+    /// Without seals, the workers are those of 0.3.0, and scripts always yield the same value.
+    has_seals: bool,
+    links: BTreeMap<ArtifactId, Values>,
+    history: History,
+    /// Whether a worker has lost its work without warning.
+    has_loss: bool,
     attempts: BTreeMap<Token, Attempt>,
     /// The files that each script of the undisturbed run has found.
     needs: BTreeMap<String, BTreeSet<String>>,
@@ -54,32 +97,41 @@ pub struct World<'a> {
 
 impl<'a> World<'a> {
     /// Panics if the file breaks the law. Returns what it has exercised.
-    pub fn check(file: &'a Compiled, seed: u64) -> BTreeSet<&'static str> {
-        let mut calm = World::new(file, seed);
-        let is_good = calm.execute(None).status == RunStatus::Completed;
-        let (mut world, mut earlier) = (World { needs: calm.needs, ..World::new(file, seed) }, None);
+    pub fn check(file: &'a Compiled, seed: u64, has_seals: bool) -> BTreeSet<&'static str> {
+        let mut calm = World::new(file, seed, has_seals);
+        let is_good = calm.execute(None).expect("only a retry is refused").status == RunStatus::Completed;
+        let (mut world, mut earlier) =
+            (World { needs: calm.needs, ..World::new(file, seed, has_seals) }, None);
         world.exercised.insert(if is_good { "green" } else { "red" });
         for retry in 0..if is_good { RETRIES_MAX } else { 3 } {
             world.faults_left = if retry + 1 < RETRIES_MAX { FAULTS_MAX } else { 0 };
-            let run = world.execute(earlier.as_ref());
+            let Some(run) = world.execute(earlier.as_ref()) else { break };
             if run.status == RunStatus::Completed {
                 assert!(is_good, "a false green");
+                world.history.check();
                 world.exercised.extend(earlier.map(|_| "green retry"));
                 break;
             }
-            assert!(!is_good || world.may_fail, "a false red: {:?}", run.error);
+            let is_lost = run.error.as_ref().is_some_and(|error| error.message.contains("no verdict: "));
+            assert!(!is_lost || world.has_loss, "no verdict without a loss: {:?}", run.error);
+            world.exercised.extend((is_lost && is_good && !world.may_fail).then_some("no verdict"));
+            assert!(!is_good || world.may_fail || is_lost, "a false red: {:?}", run.error);
             earlier = Some(run);
         }
         world.exercised
     }
 
-    fn new(file: &'a Compiled, seed: u64) -> Self {
+    fn new(file: &'a Compiled, seed: u64, has_seals: bool) -> Self {
         World {
             file,
             cluster: Cluster::new(10),
             random: Rng::with_seed(!seed),
             workers: BTreeMap::new(),
             folders: BTreeMap::new(),
+            has_seals,
+            links: BTreeMap::new(),
+            history: History::default(),
+            has_loss: false,
             attempts: BTreeMap::new(),
             needs: BTreeMap::new(),
             deployed: BTreeSet::new(),
@@ -89,13 +141,17 @@ impl<'a> World<'a> {
         }
     }
 
-    fn execute(&mut self, earlier: Option<&Run>) -> Run {
-        let id = self.start(earlier);
+    /// Returns `None` if the retry is refused.
+    fn execute(&mut self, earlier: Option<&Run>) -> Option<Run> {
+        let id = self.start(earlier)?;
         for _ in 0..TURNS_MAX {
             if !self.cluster.state.runs.contains(&id) {
-                return Run::clone(self.cluster.state.runs.latest(&id).expect("the run has ended"));
+                let state = &self.cluster.state;
+                assert!(state.tasks.is_empty() && state.runs.is_empty(), "work outlives its run");
+                return Some(Run::clone(state.runs.latest(&id).expect("the run has ended")));
             }
             self.scale();
+            self.trace();
             if !self.cluster.effects.is_empty() {
                 std::mem::take(&mut self.cluster.effects).iter().for_each(|effect| self.receive(effect));
             } else if self.faults_left > 0 && self.random.u32(..6) == 0 {
@@ -109,7 +165,7 @@ impl<'a> World<'a> {
         panic!("the run does not end");
     }
 
-    fn start(&mut self, earlier: Option<&Run>) -> RunId {
+    fn start(&mut self, earlier: Option<&Run>) -> Option<RunId> {
         let definition = &self.file.definition;
         if earlier.is_some() && self.random.u32(..4) == 0 {
             self.cluster.now += 2 * 86_400_000;
@@ -125,12 +181,28 @@ impl<'a> World<'a> {
             let planned = archive::plan(&mut self.cluster.state, definition, async |archive| {
                 progress::retry(archive, Rules::LATEST, run, definition, true, &mut create).await
             });
+            // No seal has a deployment without the script that ran beside it, or whose worker was lost.
+            let has_parallel_work =
+                ["parallel", "foreach"].iter().any(|form| definition.source.as_str().contains(form));
+            if planned.is_err() && self.has_seals && (self.has_loss || has_parallel_work) {
+                self.exercised.insert("refused retry");
+                return None;
+            }
             planned.expect("the run can be retried");
         }
         self.deployed.retain(|at| !at.contains(file::WHOLE));
         self.may_fail = false;
+        self.history.begin_run();
         self.cluster.accept(Command::CreateRun(create.into()));
-        id
+        Some(id)
+    }
+
+    /// With `LAWS_TRACE=1`, prints what has happened since the last call.
+    fn trace(&mut self) {
+        static IS_ON: LazyLock<bool> = LazyLock::new(|| std::env::var_os("LAWS_TRACE").is_some());
+        for recorded in self.cluster.state.journal.events.drain(..).filter(|_| *IS_ON) {
+            println!("{:.400}", format!("{:?}", recorded.event));
+        }
     }
 
     fn evaluate(&mut self, run: RunId, point: EvalPoint) {
@@ -177,50 +249,111 @@ impl<'a> World<'a> {
 
     fn begin(&mut self, worker: &ComponentId, id: TaskId, token: Token) {
         let state = &self.cluster.state;
-        let Some(task) = state.tasks.get(&id).filter(|task| task.is_current(token)) else { return };
+        let Some(task) = state.tasks.share(&id).filter(|task| task.is_current(token)) else { return };
+        let order = job_order::workspace(&task, String::new()).expect("every script has a workspace");
+        let is_draining = state.components.get(worker).is_some_and(|row| row.draining && !order.create);
+        self.exercised.extend(is_draining.then_some("step while draining"));
+        self.exercised.extend(task.repeated_step().map(|_| "repeated step"));
+        let key = (self.workers[worker].clone(), order.id.clone());
+        if order.checkpoint && !self.folders.contains_key(&key) {
+            let found = state.continuation(id, None).expect("the task is a step");
+            let last = found.folder_chain.last().expect("the job has a seal").id();
+            self.folders.insert(key.clone(), self.links[&last].clone());
+            self.exercised.insert("restore");
+        }
+        let is_lost = !order.create && !self.folders.contains_key(&key);
+        let mut folder = self.folders.get(&key).cloned().unwrap_or_default();
+        let ends_at = self.cluster.now + self.random.u64(10..if order.seal { 100 } else { 2_000 });
+        let work = Work::Seal(folder.clone());
+        let mut attempt =
+            Attempt { task: id, worker: worker.clone(), ends_at, error: None, deploys: None, work };
+        if is_lost {
+            attempt.error = Some("WORKSPACE_LOST");
+            attempt.deploys = task.payload.as_str().contains("deploy").then(String::new);
+        } else if !order.seal {
+            self.begin_script(&task, token, &mut folder, &mut attempt);
+            self.folders.insert(key, folder);
+        }
+        self.attempts.insert(token, attempt);
+    }
+
+    fn begin_script(&mut self, task: &Task, token: Token, folder: &mut Values, attempt: &mut Attempt) {
         let payload = task.repeated_step().map_or(&task.payload, |step| &step.payload);
         let payload: Value = serde_json::from_str(payload.as_str()).expect("valid JSON");
-        let [script, at] =
-            [&payload["script"], &payload["env"]["AT"]].map(|text| text.as_str().expect("a text"));
-        let used = task.workspace().expect("every script has a workspace");
-        self.exercised.extend(task.repeated_step().map(|_| "repeated step"));
-        self.exercised.extend(
-            state
-                .components
-                .get(worker)
-                .filter(|row| row.draining && used.must_exist)
-                .map(|_| "step while draining"),
-        );
-        let key = (self.workers[worker].clone(), used.id.clone());
+        let env = &payload["env"];
+        let [script, at] = [&payload["script"], &env["AT"]].map(|text| text.as_str().expect("a text"));
         let has_effects = script.ends_with("deploy");
-        let deploys = (has_effects && !task.repeated_step().is_some_and(|step| step.has_effects))
+        let job = format!("{:?}", task.workspace().map(|used| &used.key));
+        if self.has_seals {
+            let has_restarted = self.cluster.state.job_of(task).and_then(|job| job.seals.as_ref());
+            self.exercised.extend(has_restarted.filter(|seals| seals.restart_count > 0).map(|_| "restart"));
+            self.history.begin_script(at, &job, has_effects);
+        }
+        let earlier = folder.iter().filter(|(earlier, _)| file::precedes(earlier, at));
+        let mut seen = Vec::from_iter(earlier.map(|(earlier, value)| (earlier.clone(), *value)));
+        let needs = self
+            .needs
+            .entry(at.to_owned())
+            .or_insert_with(|| seen.iter().map(|(at, _)| at.clone()).collect());
+        let has_files = needs.iter().all(|earlier| folder.contains_key(earlier));
+        seen.extend(env["FROM"].as_str().map(str::to_owned).zip(env["SEEN"].as_u64()));
+        let value = if self.has_seals { token.0 } else { 0 };
+        let is_first = folder.insert(at.to_owned(), value).is_none();
+        attempt.error = (!has_files || is_first == script.ends_with("repair")).then_some("EXIT_1");
+        attempt.deploys = (has_effects && !task.repeated_step().is_some_and(|step| step.has_effects))
             .then(|| at.to_owned());
-        let error = if used.must_exist && !self.folders.contains_key(&key) {
-            Some("WORKSPACE_LOST")
-        } else {
-            let folder = self.folders.entry(key).or_default();
-            let found = || folder.iter().filter(|earlier| file::precedes(earlier, at)).cloned().collect();
-            let has_files = self.needs.entry(at.to_owned()).or_insert_with(found).is_subset(folder);
-            let is_first = folder.insert(at.to_owned());
-            (!has_files || is_first == script.ends_with("repair")).then_some("EXIT_1")
-        };
-        let ends_at = self.cluster.now + self.random.u64(10..2_000);
-        self.attempts.insert(token, Attempt { task: id, worker: worker.clone(), ends_at, error, deploys });
+        attempt.work = Work::Script { at: at.to_owned(), job, value, seen };
     }
 
     fn report(&mut self, token: Token) {
-        let Some(Attempt { task, error, deploys, .. }) = self.attempts.remove(&token) else { return };
+        let Some(Attempt { task, error, deploys, work, .. }) = self.attempts.remove(&token) else { return };
         assert!(deploys.is_none_or(|at| error.is_some() || self.deployed.insert(at)), "a second deployment");
+        if !self.cluster.state.tasks.get(&task).is_some_and(|task| task.is_current(token)) {
+            return;
+        }
+        let mut output = json!({});
+        match (work, error) {
+            (Work::Script { at, job, value, seen }, None | Some("EXIT_1")) => {
+                self.history.end_script(at, job, value, seen, error.is_none());
+                output["value"] = value.into();
+            }
+            (Work::Seal(files), None) => self.store_link(task, token, files),
+            _ => {}
+        }
         self.cluster.accept(match error.map(|code| Failure::new(code, "the script failed")) {
             Some(failure) => Command::FailTask { task, token, failure, retryable: true, retry_after: None },
-            None => Command::CompleteTask { task, token, output: "{}".into() },
+            None => Command::CompleteTask { task, token, output: output.to_string().into() },
         });
+    }
+
+    fn store_link(&mut self, task: TaskId, token: Token, files: Values) {
+        let found = self.cluster.state.continuation(task, None).expect("the seal has the id of a step");
+        let (position, read_seq) =
+            (found.folder_chain.len() as u8, found.chain_seq.expect("jobs have chains"));
+        let link = CheckpointLink { subject: CheckpointSubject::Folder, position, read_seq, is_final: false };
+        let (id, kind) = (ArtifactId(self.cluster.new_id()), ArtifactKind::Checkpoint);
+        let upload = ArtifactUpload { id, kind, name: "/changes".into(), task, token, step: "seal".into() };
+        let key = Sealed { key_id: "key".into(), bytes: Vec::new() };
+        let begin = CheckpointCommand::Begin { upload, part: CheckpointPart::Link(link), session: None, key };
+        self.cluster.accept(Command::Artifact(ArtifactCommand::Checkpoint(begin.into())));
+        let content =
+            ArtifactContent { sha256: [0; 32], bytes: 1, place: ArtifactPlace::Nodes(vec![NodeId(1)]) };
+        let limits = ArtifactLimits { file: 1, run: 1_000, caches: 0 };
+        self.cluster.accept(Command::Artifact(ArtifactCommand::Finish {
+            id,
+            content: content.into(),
+            limits,
+        }));
+        self.links.insert(id, files);
+        self.exercised.insert("seal");
     }
 
     fn disturb(&mut self, run: RunId) {
         self.faults_left -= 1;
         let (component, disk) = self.random.choice(self.workers.clone()).expect("a worker runs");
-        match self.random.u32(..8) {
+        let fault = self.random.u32(..8);
+        self.has_loss |= !matches!(fault, 3 | 4 | 7);
+        match fault {
             0 => self.stop(&component, SessionEnd::Lost),
             1 | 2 => {
                 self.stop(&component, SessionEnd::Lost);
@@ -228,6 +361,7 @@ impl<'a> World<'a> {
             }
             3 | 4 => {
                 let within = self.random.bool().then(|| std::time::Duration::from_secs(1));
+                self.has_loss |= within.is_some();
                 self.cluster.accept(Command::DrainComponent { component, within });
             }
             5 => self.interrupt(|_, attempt| attempt.worker == component, "DISK_FULL"),
@@ -268,6 +402,7 @@ impl<'a> World<'a> {
     fn connect(&mut self, id: ComponentId, disk: Text) {
         let labels =
             format!("{LABELS} disk={disk}{}", if self.random.u32(..4) == 0 { " exit=job" } else { "" });
+        let labels = labels + if self.has_seals { " seal=1 checkpoint=1" } else { "" };
         let labels = labels.split(' ').filter_map(|label| label.split_once('='));
         self.cluster.accept(Command::RegisterComponent(Box::new(RegisterComponent {
             id: id.clone(),

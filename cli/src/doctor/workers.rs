@@ -39,6 +39,12 @@ fn finding(ComponentReport { component: worker, load, .. }: &ComponentReport) ->
             "runs an older program, which logs masked values and whose jobs cannot start again".to_owned(),
             "after the nodes, install the new program there, and end the worker with `orc component drain`",
         ),
+        None if has(abilities::CHECKOUT) && has(abilities::JOB) && !has(abilities::SEAL) => (
+            "runs an older program, which stores no seals: a job that leaves it repeats its finished scripts. After a \
+             broken connection, its work can also time out although it ended in time"
+                .to_owned(),
+            "after the nodes, install the new program there, and end the worker with `orc component drain`",
+        ),
         None if load.older_protocol && !worker.capabilities.is_empty() => (
             "speaks an older protocol: after a broken connection, its work can time out although it ended in time, and \
              a task that it never received can count as lost"

@@ -54,8 +54,9 @@ pub(super) fn after_grace(state: &State, worker: &Component) -> Vec<Event> {
     if !state.has(RuleChange::AbsentWorkersAreAwaited) || has_successor(state, worker) {
         return Vec::new();
     }
-    let is_awaited =
-        |task: &&Task| task.absence.is_none() && (task.cancel.is_none() || state.is_exclusive(task));
+    let is_awaited = |task: &&Task| {
+        task.absence.is_none() && !task.is_seal() && (task.cancel.is_none() || state.is_exclusive(task))
+    };
     state.attempts_on(&worker.id).filter(is_awaited).map(|task| mark(state, task)).collect()
 }
 
@@ -327,6 +328,7 @@ impl State {
     /// Whether other work must not begin before the end of the task's attempt is certain.
     pub fn is_exclusive(&self, task: &Task) -> bool {
         task.repeated_step().is_none()
+            && !task.is_seal()
             && self.has_effects(task)
             && (self.is_in_group(task) || !job::allows_repeat(self, task))
     }

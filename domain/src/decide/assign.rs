@@ -4,7 +4,12 @@
 use core::cell::LazyCell;
 
 use crate::{
-    decide::{groups, job::slots, lineage, stalled, task, workspace},
+    JobEvent,
+    decide::{
+        groups,
+        job::{seal, slots},
+        lineage, stalled, task, workspace,
+    },
     event::Event,
     model::{
         component::Component,
@@ -48,7 +53,9 @@ pub(crate) fn admit(state: &State) -> Option<Event> {
 /// the task.
 pub(crate) fn assign(state: &State) -> Option<Event> {
     if let Some(id) = state.indexes.scheduler.refused.first() {
-        return Some(task::ended(*id, StepOutcome::Failed(state.tasks.get(id)?.refusal()?.clone())));
+        let (task, refusal) = state.tasks.get(id).and_then(|task| Some(task).zip(task.refusal()))?;
+        let of_seal = seal::ended(task, Some(refusal)).and_then(|mut events| events.pop());
+        return of_seal.or_else(|| Some(task::ended(*id, StepOutcome::Failed(refusal.clone()))));
     }
     if let Some(restart) = slots::relocate(state) {
         return Some(restart);
@@ -59,8 +66,8 @@ pub(crate) fn assign(state: &State) -> Option<Event> {
     if let Some((task, worker)) = slots::next_task(state) {
         return Some(start(state, task, worker));
     }
-    if let Some(released) = slots::release(state) {
-        return Some(released);
+    if let Some(event) = seal::while_waiting(state).or_else(|| slots::release(state)) {
+        return Some(event);
     }
     #[cfg(test)]
     assert_eq!(
@@ -70,21 +77,37 @@ pub(crate) fn assign(state: &State) -> Option<Event> {
     );
     let (id, worker) = next_task(state)?;
     let task = state.tasks.get(&id).expect("a queued task is live");
-    Some(start(state, slots::started_instead(state, task, worker).unwrap_or(task), worker))
+    if let Some(started) = slots::started_instead(state, task, worker) {
+        return Some(start(state, started, worker));
+    }
+    let other = task
+        .workspace()
+        .filter(|used| used.worker.is_none())
+        .and_then(|_| seal::worker_with_path(state, task, worker));
+    Some(start(state, task, other.unwrap_or(worker)))
 }
 
 /// Returns the assignment, or an event that must precede it.
 fn start(state: &State, task: &Task, worker: &Component) -> Event {
-    if let Some(first) = stalled::wake(state, task.id).or_else(|| workspace::bind(task, worker)) {
-        return first;
+    let (token, component, deadline) =
+        (Token(state.meta.token.0 + 1), worker.id.clone(), deadline(state, task));
+    if let Some(used) = task.workspace().filter(|_| task.is_seal()) {
+        return JobEvent::SealAssigned {
+            workspace: used.key.clone(),
+            task: task.id,
+            component,
+            token,
+            deadline,
+        }
+        .into();
     }
-    let token = Token(state.meta.token.0 + 1);
-    Event::TaskAssigned {
+    let first = stalled::wake(state, task.id).or_else(|| workspace::bind(task, worker));
+    first.or_else(|| seal::before_task(state, task)).unwrap_or(Event::TaskAssigned {
         task: task.id,
-        component: worker.id.clone(),
+        component,
         token,
-        deadline: deadline(state, task),
-    }
+        deadline,
+    })
 }
 
 /// The deadline of an attempt that begins now.

@@ -255,6 +255,11 @@ pub(super) fn after(state: &State, parent: &Parent, child: &StepOutcome, gated: 
     let Some(run) = state.runs.get(&parent.run) else { return Vec::new() };
     let gated = gated && state.rules() >= Rules::V1;
     match parent.role {
+        // A job that starts again has abandoned the child.
+        Role::Item { step, .. } if run.steps[usize::from(step)].status == StepStatus::Pending => Vec::new(),
+        Role::Handler(_) if run.handling.is_none() && state.has(crate::RuleChange::JobsAreSealed) => {
+            Vec::new()
+        }
         Role::Item { step, index } => {
             if let Some(joined) = JoinedItems::at(StepContext::new(state, run, step)) {
                 return joined.after_item(index, of_item(state, run, step, child.clone()), gated);

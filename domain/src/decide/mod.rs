@@ -225,6 +225,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
 pub(crate) fn follow(state: &State, follow_up: &FollowUp) -> Vec<Event> {
     match follow_up {
         FollowUp::StartSteps(run) => step::start_all(state, *run),
+        FollowUp::Finish(run) => step::finish_if_due(state, *run),
         FollowUp::AfterStep(run, step) => step::after(state, *run, *step),
         FollowUp::CancelMembers(run, step) => join::cancel_members(state, *run, *step),
         FollowUp::ResolveDeadlock(run) => groups::deadlock::resolve(state, *run),

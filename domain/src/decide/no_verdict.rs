@@ -34,7 +34,7 @@ pub(super) fn reported(state: &State, task: &Task, report: &FailureReport) -> Op
     let is_excusable = task.overdue.is_none() && state.has(RuleChange::WorkerFaultsAreNoVerdict);
     let wait = match report.no_verdict {
         Some(NoVerdict::Unfit(when)) => {
-            return unfit(state, task, &report.failure, when).filter(|_| is_excusable);
+            return unfit(state, task, report, when).filter(|_| is_excusable);
         }
         Some(NoVerdict::Wait(wait)) => Some(wait),
         None => None,
@@ -51,8 +51,8 @@ pub(super) fn reported(state: &State, task: &Task, report: &FailureReport) -> Op
     }
 }
 
-fn unfit(state: &State, task: &Task, failure: &Failure, when: Unfit) -> Option<Vec<Event>> {
-    let cause = Interruption::Reported(NoVerdict::Unfit(when));
+fn unfit(state: &State, task: &Task, report: &FailureReport, when: Unfit) -> Option<Vec<Event>> {
+    let (failure, cause) = (&report.failure, Interruption::Reported(NoVerdict::Unfit(when)));
     match when {
         Unfit::Halfway => Some(broken_off(state, task, failure, cause)),
         Unfit::BeforeStart => {
@@ -63,7 +63,21 @@ fn unfit(state: &State, task: &Task, failure: &Failure, when: Unfit) -> Option<V
         Unfit::FolderLost => {
             let interrupted = interrupt(state, task, &worker_fault(task, "no longer had its folder"))?;
             let withdrawn = withdraw(state, task, failure, cause, Duration::ZERO);
-            Some(counted(state, task, cause, [vec![interrupted], withdrawn].concat()))
+            let has_seal = task.job.as_ref().is_some_and(|job| job.has_seals);
+            let lost = task.workspace().filter(|used| has_seal && used.has_checkpoint).map(|used| {
+                JobEvent::SealLost {
+                    workspace: used.key.clone(),
+                    cause: failure.message.clone(),
+                    is_final: !report.is_retryable,
+                }
+                .into()
+            });
+            Some(counted(
+                state,
+                task,
+                cause,
+                lost.into_iter().chain([interrupted]).chain(withdrawn).collect(),
+            ))
         }
     }
 }
@@ -95,6 +109,9 @@ fn wait_for_wake(state: &State, task: &Task, report: &FailureReport) -> Option<V
 
 /// Ends an attempt that was stopped halfway, through no fault of its own.
 pub(super) fn broken_off(state: &State, task: &Task, why: &Failure, cause: Interruption) -> Vec<Event> {
+    if let Some(events) = job::seal::ended(task, Some(why)) {
+        return events;
+    }
     let is_unfit = cause == UNFIT_HALFWAY;
     let (pause, fault) =
         if is_unfit { (UNFIT_PAUSE, "ran out of disk space") } else { (Duration::ZERO, "went away") };

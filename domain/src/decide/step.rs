@@ -42,7 +42,7 @@ pub(super) fn start_all(state: &State, id: RunId) -> Vec<Event> {
         return if run.finishing || run.handling.is_some() {
             Vec::new()
         } else {
-            vec![handler::finish(state, run, definition)]
+            finish(state, run, definition)
         };
     }
     let started =
@@ -174,8 +174,7 @@ pub(super) fn after(state: &State, id: RunId, step: StepIx) -> Vec<Event> {
     let Some(run) = state.runs.get(&id) else { return Vec::new() };
     let definition = definition(state, run);
     if run.open_steps == 0 {
-        let is_over = run.finishing || run.handling.is_some();
-        return if is_over { Vec::new() } else { vec![handler::finish(state, run, definition)] };
+        return finish_if_due(state, id);
     }
     if !may_start_steps(run) {
         return Vec::new();
@@ -191,6 +190,17 @@ pub(super) fn after(state: &State, id: RunId, step: StepIx) -> Vec<Event> {
         return start_all(state, id); // other steps may have waited for this one
     }
     start_each(def.followers.iter().map(|place| context(*place)))
+}
+
+pub(super) fn finish_if_due(state: &State, id: RunId) -> Vec<Event> {
+    let due =
+        state.runs.get(&id).filter(|run| run.open_steps == 0 && !run.finishing && run.handling.is_none());
+    due.map_or_else(Vec::new, |run| finish(state, run, definition(state, run)))
+}
+
+fn finish(state: &State, run: &Run, definition: &Definition) -> Vec<Event> {
+    super::job::seal::before_end(state, run, definition)
+        .unwrap_or_else(|| vec![handler::finish(state, run, definition)])
 }
 
 pub(super) fn wind_down(state: &State, id: RunId) -> Vec<Event> {
@@ -211,7 +221,7 @@ pub(super) fn wind_down(state: &State, id: RunId) -> Vec<Event> {
         }
     }
     if run.open_steps == 0 && !run.finishing {
-        events.push(handler::finish(state, run, definition));
+        events.extend(finish(state, run, definition));
     }
     events
 }

@@ -8,6 +8,7 @@ use crate::{
         rejection::{Limited, Rejection},
         request::{Dependency, NewTask},
     },
+    decide::job::seal,
     decide::{Decided, absence, health, job, legacy, no_verdict, scheduling, step, vars, workspace},
     event::Event,
     model::{
@@ -135,7 +136,7 @@ pub(super) fn cancel(state: &State, id: TaskId, reason: &Text) -> Decided {
 
 /// Cancels a task, or asks its running attempt to stop.
 pub(super) fn wind_down(state: &State, id: TaskId, reason: &Text) -> Vec<Event> {
-    let Some(task) = state.tasks.get(&id) else { return Vec::new() };
+    let Some(task) = state.tasks.get(&id).filter(|task| !task.is_seal()) else { return Vec::new() };
     if task.assignment.is_none() || task.absence.as_ref().is_some_and(|absence| !absence.is_exclusive) {
         return vec![ended(id, StepOutcome::Cancelled(reason.clone()))];
     }
@@ -219,6 +220,9 @@ pub(super) fn end_attempt(state: &State, end: &AttemptEnd) -> Decided {
 
 pub(super) fn complete(state: &State, task: &Task, output: &Json) -> Vec<Event> {
     let id = task.id;
+    if let Some(events) = seal::ended(task, None).or_else(|| seal::without_verdict(state, task)) {
+        return events;
+    }
     if let Some(overdue) = &task.overdue {
         return with_output(state, id, Some(output), timed_out(state, task, &overdue.failure));
     }
@@ -253,7 +257,10 @@ pub(super) fn complete(state: &State, task: &Task, output: &Json) -> Vec<Event> 
 
 pub(super) fn fail(state: &State, task: &Task, mut report: FailureReport) -> Vec<Event> {
     report.no_verdict = report.no_verdict.or_else(|| legacy::no_verdict(state, task, &report));
-    if let Some(events) = no_verdict::reported(state, task, &report) {
+    if let Some(events) = seal::ended(task, Some(&report.failure))
+        .or_else(|| no_verdict::reported(state, task, &report))
+        .or_else(|| seal::without_verdict(state, task))
+    {
         return events;
     }
     let is_loss =
@@ -326,6 +333,11 @@ pub(super) fn cancelled(task: &Task) -> Option<Vec<Event>> {
 
 /// Ends a task that failed permanently and was not cancelled. A standalone task goes to the dead-letter list.
 pub(super) fn gave_up(state: &State, task: &Task, outcome: StepOutcome) -> Vec<Event> {
+    if let Some(events) = seal::ended(task, outcome.failure()) {
+        return events;
+    }
+    let doubted = outcome.failure().and_then(|failure| seal::after_restart(state, task, failure));
+    let outcome = doubted.map_or(outcome, StepOutcome::Failed);
     let mut events = vec![ended(task.id, outcome.clone())];
     if let StepOutcome::Failed(failure) | StepOutcome::TimedOut(failure) = &outcome {
         events.extend(health::task_failed(task, failure));
@@ -349,7 +361,7 @@ pub(super) fn expire_heartbeat(state: &State, id: TaskId, token: Token) -> Decid
 /// attempt whose worker may have a result that was in time.
 fn time_out(state: &State, task: &Task, failure: Failure) -> Vec<Event> {
     let for_report = absence::report_deadline(state, task, &failure);
-    if state.rules() < Rules::V5 || (task.id.step().is_none() && for_report.is_none()) {
+    if state.rules() < Rules::V5 || task.is_seal() || (task.id.step().is_none() && for_report.is_none()) {
         return timed_out(state, task, &failure);
     }
     if task.overdue.is_some() {
@@ -362,6 +374,9 @@ fn time_out(state: &State, task: &Task, failure: Failure) -> Vec<Event> {
 
 /// Ends an attempt with one of the [`TIMEOUT_CODES`].
 pub(super) fn timed_out(state: &State, task: &Task, failure: &Failure) -> Vec<Event> {
+    if let Some(events) = seal::ended(task, Some(failure)) {
+        return events;
+    }
     let is_out_of_time =
         task.overdue.is_some() && task.total_deadline().is_some_and(|at| at <= state.meta.now);
     match &*failure.code {

@@ -55,7 +55,7 @@ fn set(state: &State, id: RunId, vars: &[(Text, Json)]) -> Decided {
 /// Sets the variables and completes the task. Invalid variables fail the task, and none of them is set.
 pub(super) fn complete_task(state: &State, task: &Task, output: &Json, vars: &[(Text, Json)]) -> Vec<Event> {
     let (id, completed) = (task.id, task::complete(state, task, output));
-    if task.overdue.is_some() || task.repeated_step().is_some() {
+    if task.overdue.is_some() || task.repeated_step().is_some() || task.is_seal() {
         return completed; // the attempt has failed, or its step has set the variables before
     }
     if id.step().is_some_and(|(run, step)| super::masks::keep(state, run, step, output).is_err()) {
@@ -63,7 +63,11 @@ pub(super) fn complete_task(state: &State, task: &Task, output: &Json, vars: &[(
     }
     let no_run = || Err(Rejection::Invalid("only the steps of a run can set variables".into()));
     match id.step().map_or_else(no_run, |(run, _)| set(state, run, vars)) {
-        Ok(set) => [set, completed].concat(),
+        Ok(set) => {
+            let sealed = state.workspace_of(task).filter(|row| row.seals().is_some());
+            let shared = sealed.map(|row| crate::JobEvent::ResultsShared(row.key.clone()).into());
+            set.into_iter().chain(shared).chain(completed).collect()
+        }
         Err(rejection) => {
             let report = FailureReport::permanent(Failure::new("INVALID_OUTPUT", format!("{rejection}")));
             task::fail(state, task, FailureReport { output: Some(output.clone()), ..report })

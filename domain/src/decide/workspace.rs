@@ -33,6 +33,9 @@ pub(super) fn give_up_disk(state: &State, disk: &Text) -> Vec<Event> {
     let first = state.indexes.scheduler.disks.queued.get(disk).and_then(|tasks| tasks.first());
     let task = first.and_then(|id| state.tasks.get(id)).expect("an absence ends with its last queued task");
     let workspace = task.workspace().expect("only a task with a workspace waits for a disk");
+    if let Some(events) = job::seal::ended(task, None) {
+        return events;
+    }
     let worker = workspace.worker.as_ref().expect("a workspace with a disk has a worker");
     let mut cause = format!("its worker {worker} went away and did not return");
     if let Some(interrupted) = job::interrupt(state, task, &cause) {
@@ -56,7 +59,10 @@ pub(super) fn lose(state: &State, task: &Task) -> Option<Event> {
 }
 
 pub(super) fn expire(state: &State, key: WorkspaceKey) -> Vec<Event> {
-    let row = state.workspaces.get(&key).filter(|row| row.checkpoint.is_none() && state.can_rebuild(row));
+    let row = state
+        .workspaces
+        .get(&key)
+        .filter(|row| row.seals().is_some() || (row.checkpoint.is_none() && state.can_rebuild(row)));
     match row.and_then(|row| row.job.as_ref()).is_some_and(|job| job.outlives_folder) {
         true => vec![crate::JobEvent::FolderExpired(key).into()],
         false => remove(key),
@@ -71,7 +77,9 @@ fn remove(key: WorkspaceKey) -> Vec<Event> {
 pub(super) fn renew(state: &State, run: &Run, place: StepIx) -> Vec<Event> {
     let held =
         state.workspaces_of(state.workspace_holder(run).id).into_iter().map(|(workspace, _)| workspace);
+    let is_lost =
+        |row: &crate::Workspace| row.is_lost || row.seals().is_some_and(|seals| seals.loss.is_some());
     let lost =
-        held.filter(|workspace| workspace.is_lost && workspace.used_within.contains(&(run.block, place)));
+        held.filter(|workspace| is_lost(workspace) && workspace.used_within.contains(&(run.block, place)));
     lost.flat_map(|workspace| remove(workspace.key)).collect()
 }

@@ -26,6 +26,7 @@ pub(super) fn stored(state: &mut State, file: &Artifact, part: CheckpointPart) {
         return state
             .change_job(&workspace.key.clone(), |job| _ = job.effect_files.insert(file.upload.token));
     }
+    let has_seals = workspace.seals().is_some();
     let first = || Box::new(WorkspaceCheckpoint { name: name.clone(), ..WorkspaceCheckpoint::default() });
     let (key, mut checkpoint) = (workspace.key.clone(), workspace.checkpoint.clone().unwrap_or_else(first));
     checkpoint.finished.retain(|(id, token)| {
@@ -35,7 +36,10 @@ pub(super) fn stored(state: &mut State, file: &Artifact, part: CheckpointPart) {
         checkpoint.finished.push((file.upload.task, file.upload.token));
     }
     state.change_workspace(&key, |workspace| workspace.checkpoint = Some(checkpoint));
-    super::job::checkpoint_stored(state, &key);
+    match file.checkpoint.as_deref().filter(|_| has_seals) {
+        Some(link) => super::job::seal::link_stored(state, &key, link),
+        None => super::job::checkpoint_stored(state, &key),
+    }
 }
 
 /// Keeps an agent that continues a chain away from the workers that cannot read it.
@@ -56,8 +60,9 @@ fn demand_chains(state: &mut State, id: TaskId) {
 /// Runs while the task is still assigned.
 pub(super) fn step_completed(state: &mut State, id: TaskId) {
     let Some(task) = state.tasks.share(&id) else { return };
-    let is_recorded =
-        !state.is_agent(&task) && state.job_of(&task).is_some_and(crate::JobRecord::records_steps);
+    let is_recorded = state
+        .job_of(&task)
+        .is_some_and(|job| job.seals.is_some() || (job.records_steps() && !state.is_agent(&task)));
     if let Some(used) = task.workspace().filter(|_| !is_recorded) {
         let seq = state.meta.seq;
         state.change_workspace(&used.key, |workspace| {
@@ -117,6 +122,15 @@ pub(super) fn release_workspace(state: &mut State, key: &WorkspaceKey) {
 pub(super) fn release_folder(state: &mut State, key: &WorkspaceKey) {
     let Some(owner) = state.workspaces.get(key).map(crate::Workspace::checkpoint_owner) else { return };
     release(state, &owner, CheckpointSubject::Folder);
+}
+
+/// Releases the files of a folder after its first links.
+pub(super) fn release_links(state: &mut State, key: &WorkspaceKey, kept_count: u8) {
+    let Some(owner) = state.workspaces.get(key).map(crate::Workspace::checkpoint_owner) else { return };
+    let files = state.checkpoint_files(&owner, CheckpointSubject::Folder);
+    for file in Vec::from_iter(files.iter().skip(kept_count.into()).map(|(file, _)| file.id())) {
+        change(state, file, |checkpoint| checkpoint.owner = None);
+    }
 }
 
 fn release(state: &mut State, owner: &CheckpointOwner, subject: CheckpointSubject) {

@@ -41,7 +41,7 @@ pub(super) fn leave_barred_worker(state: &mut State, id: &TaskId) {
         true | false => return,
     };
     let (key, cause) = (row.key.clone(), format!("its worker {} {cause}", worker.id));
-    if state.can_rebuild(row) {
+    if row.seals().is_some() || state.can_rebuild(row) {
         job::interrupt(state, &key, &cause);
     } else if task.assignment.is_none() {
         state.change_workspace(&key, |row| row.is_lost = true);

@@ -76,7 +76,7 @@ pub(super) fn started(state: &mut State, id: RunId) {
 /// Blocks or unblocks the assignment of the run's tasks. Running attempts continue.
 pub(super) fn hold_tasks(state: &mut State, id: RunId, held: bool) {
     let running = |(place, step): (StepIx, &Step)| {
-        (step.status == StepStatus::Running).then_some(TaskId::Step(id, place))
+        state.task_of_step(id, place).filter(|_| step.status == StepStatus::Running).map(|task| task.id)
     };
     let tasks: Vec<TaskId> = match state.runs.get(&id) {
         Some(run) => (0..).zip(&run.steps).filter_map(running).collect(),
@@ -190,14 +190,14 @@ pub(super) fn step_returned(state: &mut State, id: RunId, place: StepIx, output:
 
 /// Lets a step wait for the evaluation of its `outputs`. `ends_as` is set if its work did not complete.
 pub(super) fn work_ended(state: &mut State, id: RunId, place: StepIx, ends_as: Option<&StepOutcome>) {
-    let task = TaskId::Step(id, place);
-    let (attempts, history) = match state.tasks.get(&task) {
+    let task = state.task_of_step(id, place);
+    let (attempts, history) = match task {
         Some(task) => {
             (task.attempts, task.history_at(state.meta.now, ends_as.and_then(StepOutcome::of_attempt), false))
         }
         None => (0, Vec::new()),
     };
-    state.drop_task(&task);
+    task.map(|task| task.id).iter().for_each(|task| state.drop_task(task));
     state.change_step(id, place, |step| {
         set_step_status(step, StepStatus::Evaluating);
         match step.block_progress_mut() {
@@ -282,12 +282,12 @@ pub(super) fn cache_changed(state: &mut State, event: &CacheEvent) {
 
 pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &StepOutcome) {
     let now = state.meta.now;
-    let task_id = TaskId::Step(id, place);
-    let (attempts, history) = match state.tasks.get(&task_id) {
+    let task = state.task_of_step(id, place);
+    let (attempts, history) = match task {
         Some(task) => (task.attempts, task.history_at(now, outcome.of_attempt(), false)),
         None => (0, Vec::new()),
     };
-    state.drop_task(&task_id);
+    task.map(|task| task.id).iter().for_each(|task| state.drop_task(task));
     let Some(run) = state.runs.get(&id) else { return };
     let steps = step_defs(state, run);
     let step = &steps[usize::from(place)];

@@ -39,7 +39,8 @@ pub(super) fn before(state: &mut State, event: &Event) {
         }
         Event::StepEnded { run, step, outcome: StepOutcome::Completed(_) }
         | Event::StepReturned { run, step, .. }
-            if !state.workspaces.is_empty() || !state.indexes.artifacts.checkpoints.is_empty() =>
+            if (!state.workspaces.is_empty() || !state.indexes.artifacts.checkpoints.is_empty())
+                && state.task_of_step(*run, *step).is_some() =>
         {
             workspace::completed(state, &TaskId::Step(*run, *step));
             checkpoint::step_completed(state, TaskId::Step(*run, *step));
@@ -60,6 +61,7 @@ pub(super) fn after(state: &mut State, event: &Event) {
             super::checkpoint::step_started(state, id);
             if state.tasks.get(&id).is_some_and(|task| task.placement.is_some()) {
                 workspace::step_started(state, *run, *step);
+                job::seal::step_started(state, id);
                 super::reservation::leave_barred_worker(state, &id);
                 join_windows(state, &id);
             }
@@ -83,6 +85,7 @@ pub(super) fn after(state: &mut State, event: &Event) {
             checkpoint::take_over(state, create);
             if !state.workspaces.is_empty() {
                 job::retry::run_created(state, create);
+                job::seal::run_created(state, create);
             }
         }
         Event::RunEnded { run, status, .. } if !state.workspaces.is_empty() => {

@@ -17,6 +17,7 @@ use crate::{
         ids::{BlockIx, ComponentId, Labels, RunId, StepIx, TaskId, Text},
         job::{JOB_LABEL, JobRecord},
         run::{Failure, Run, RunStatus},
+        seal::{PATHS_LABEL, SEAL_LABEL, Seals},
         step::{Step, StepCache, StepStatus},
         task::Task,
         workspace::{TaskWorkspace, Workspace, WorkspaceKey, WorkspaceStatus},
@@ -45,7 +46,13 @@ pub(super) fn step_started(state: &mut State, id: RunId, place: StepIx) {
     });
     let task = TaskId::Step(id, place);
     if workspace.is_lost {
-        return refuse(state, &task, key.loss("the files of its earlier steps are gone"));
+        let loss = workspace.seals().and_then(|seals| seals.loss.clone());
+        let failure = loss.map(|loss| Failure::new(crate::WORKSPACE_LOST, loss));
+        return refuse(
+            state,
+            &task,
+            failure.unwrap_or_else(|| key.loss("the files of its earlier steps are gone")),
+        );
     }
     workspace.used_within.retain(|block| blocks.contains(block));
     workspace.keep = workspace.keep.max(used.keep);
@@ -216,7 +223,7 @@ pub(super) fn moved(state: &mut State, key: &WorkspaceKey) {
     }
 }
 
-fn attach(task: &mut Task, workspace: &Workspace) {
+pub(super) fn attach(task: &mut Task, workspace: &Workspace) {
     let disk = task.labels.entry(DISK_LABEL.into()).or_insert_with(|| ANY_DISK.into());
     if let Some(bound) = &workspace.disk {
         *disk = bound.clone();
@@ -226,15 +233,24 @@ fn attach(task: &mut Task, workspace: &Workspace) {
     if let Some(job) = &workspace.job {
         task.labels.extend(workspace.disk.is_none().then(|| (JOB_LABEL.0.into(), JOB_LABEL.1.into())));
         let own = task.job.get_or_insert_default();
-        (own.records_steps, own.cause) = (job.records_steps(), job.cause.clone());
+        (own.records_steps, own.cause, own.has_seals) =
+            (job.records_steps(), job.cause.clone(), job.seals.is_some());
     }
-    let has_checkpoint =
-        workspace.checkpoint.is_some() && workspace.job.as_ref().is_none_or(|job| job.is_at_checkpoint());
+    let is_sealed = workspace.seals().is_some_and(|seals| seals.link_count > 0 && !seals.is_unusable);
+    let has_checkpoint = match workspace.seals() {
+        Some(seals) => {
+            task.labels.extend(workspace.disk.is_none().then(|| (SEAL_LABEL.0.into(), SEAL_LABEL.1.into())));
+            is_sealed && !(workspace.has_files && seals.has_unsealed_work())
+        }
+        None => {
+            workspace.checkpoint.is_some() && workspace.job.as_ref().is_none_or(|job| job.is_at_checkpoint())
+        }
+    };
     task.placement_mut().workspace = Some(TaskWorkspace {
         key: workspace.key.clone(),
         id: workspace.id.clone(),
         worker: workspace.worker.clone(),
-        must_exist: workspace.has_files || workspace.is_lost || has_checkpoint,
+        must_exist: workspace.has_files || workspace.is_lost || has_checkpoint || is_sealed,
         has_checkpoint,
     });
 }
@@ -245,10 +261,25 @@ pub(super) fn bound(state: &mut State, key: &WorkspaceKey, disk: &Text, worker: 
         && state.components.get(worker).is_some_and(|worker| worker.labels.contains_key(JOB_LABEL.0));
     let has_checkout = state.has(RuleChange::JobsStartAgain)
         && state.tasks_in(key).filter_map(|task| state.definition_of(task, None)).any(StepDef::has_checkout);
+    let labels = state.components.get(worker).map(|worker| &worker.labels);
+    let can_seal =
+        |labels: &&Labels| labels.contains_key(SEAL_LABEL.0) && state.has(RuleChange::JobsAreSealed);
+    let seals = labels.filter(can_seal).filter(|_| has_checkout).map(|labels| Seals {
+        paths: labels.get(PATHS_LABEL).cloned(),
+        root: state.runs.get(&key.run).map(|run| state.path_of_run(run)).unwrap_or_default().into(),
+        ..Seals::default()
+    });
     state.change_workspace(key, |row| {
         (row.disk, row.worker) = (Some(disk.clone()), Some(worker.clone()));
+        // A job without a seal takes the path that its new worker offers.
+        if let Some((own, new)) = row.job.as_mut().and_then(|job| job.seals.as_mut()).zip(seals.as_ref())
+            && own.link_count == 0
+        {
+            own.paths.clone_from(&new.paths);
+        }
         if is_job && row.job.is_none() {
-            row.job = Some(JobRecord { has_checkout, ..JobRecord::default() }.into());
+            row.job =
+                Some(JobRecord { has_checkout, seals: seals.map(Into::into), ..JobRecord::default() }.into());
         }
     });
     let workspace = state.workspaces.share(key).expect("a workspace outlives its tasks");

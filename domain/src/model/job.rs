@@ -1,5 +1,5 @@
-//! A job: the steps of one workspace. A job with a checkout records its finished steps, so that any worker can
-//! rebuild its folder by repeating them. See decision 090.
+//! A job: the steps of one workspace. A job with a checkout has [`Seals`]. If it began under version 6 of the rules or on
+//! a worker of 0.3.0, it records its finished steps instead, and a worker rebuilds its folder by repeating them.
 
 use alloc::{
     boxed::Box,
@@ -11,8 +11,8 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    BlockIx, CheckpointOwner, ComponentId, Interruption, Json, NoVerdict, RunId, StepIx, Task, TaskId, Text,
-    Timestamp, Token, Wait, WorkspaceKey, stored::layout,
+    BlockIx, CheckpointOwner, ComponentId, Interruption, Json, NoVerdict, Restart, RunId, Seals, StepIx,
+    Task, TaskId, Text, Timestamp, Token, Wait, WorkspaceKey, stored::layout,
 };
 
 /// The label of a worker that finishes and repeats jobs.
@@ -66,6 +66,8 @@ pub struct JobRecord {
     pub checkpointed: BTreeMap<Text, StepFiles>,
     /// Those of an earlier run that this retry has not decided on yet.
     pub checkpointed_inherited: BTreeMap<Text, StepFiles>,
+    /// If this is set, the job records no `steps`.
+    pub seals: Option<Box<Seals>>,
 }
 
 /// Where the files of a step are. Add new variants only at the end.
@@ -87,6 +89,7 @@ layout! {
         has_leftovers is_interrupted cause [reserved_on] outlives_folder;
     4 since V6: checkpointed;
     5 since V6: checkpointed_inherited;
+    6 since V7: seals;
 }
 
 impl JobRecord {
@@ -156,11 +159,13 @@ pub struct TaskJob {
     pub turn: JobTurn,
     /// Why the job has started again.
     pub cause: Option<Text>,
+    pub has_seals: bool,
 }
 
 layout! {
     TaskJob;
     fixed: records_steps is_repeatable stores_files turn [cause];
+    4 since V7: has_seals;
 }
 
 /// What the running or next attempt of a task does.
@@ -168,10 +173,12 @@ layout! {
 pub enum JobTurn {
     #[default]
     Own,
-    /// The task is not assigned until its folder is rebuilt.
+    /// The task is not assigned until its folder is rebuilt or sealed.
     Waits,
     /// The attempt repeats an earlier step, and does not count as one of the task.
     Repeats(JobStep),
+    /// The task belongs to no step, and stores a seal.
+    Seals,
 }
 
 impl CheckpointOwner {
@@ -229,24 +236,68 @@ impl Task {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JobEvent {
     /// The job starts again in a new folder.
-    Interrupted { workspace: WorkspaceKey, cause: Text },
-    /// The folder is unusable, and cannot be rebuilt.
-    Lost { workspace: WorkspaceKey, cause: Text },
+    Interrupted {
+        workspace: WorkspaceKey,
+        cause: Text,
+    },
+    /// The folder is unusable, and cannot be rebuilt. A job with seals becomes incomplete.
+    Lost {
+        workspace: WorkspaceKey,
+        cause: Text,
+    },
     /// An attempt has repeated an earlier step. It has no output if it failed.
-    StepRepeated { task: TaskId, output: Option<Json>, retry_at: Option<Timestamp> },
+    StepRepeated {
+        task: TaskId,
+        output: Option<Json>,
+        retry_at: Option<Timestamp>,
+    },
     /// An attempt ended before the task's own work began, or to wait for a model or a merge.
-    AttemptWithdrawn { task: TaskId, reason: Text, retry_at: Timestamp },
+    AttemptWithdrawn {
+        task: TaskId,
+        reason: Text,
+        retry_at: Timestamp,
+    },
     /// The job waits for something other than a worker.
     SlotReleased(WorkspaceKey),
     /// The folder has expired, but the record stays.
     FolderExpired(WorkspaceKey),
+    /// This and the following variants require [`Rules::V7`](crate::Rules::V7).
+    SealBegun(WorkspaceKey),
+    /// The task that stores a seal has ended. The link itself is an artifact.
+    SealEnded {
+        workspace: WorkspaceKey,
+        task: TaskId,
+        failure: Option<Text>,
+    },
+    /// A worker could not restore the job's links. Unless that is final, a retry of the run tries them again.
+    SealLost {
+        workspace: WorkspaceKey,
+        cause: Text,
+        is_final: bool,
+    },
+    /// A script has set variables, which other jobs can read.
+    ResultsShared(WorkspaceKey),
+    Restarted {
+        workspace: WorkspaceKey,
+        restart: Box<Restart>,
+    },
+    /// Takes the place of `TaskAssigned`, whose readers expect an attempt of the step with that id.
+    SealAssigned {
+        workspace: WorkspaceKey,
+        task: TaskId,
+        component: ComponentId,
+        token: Token,
+        deadline: Timestamp,
+    },
 }
 
 impl JobEvent {
     /// The task whose attempt this event ends.
     pub fn task(&self) -> Option<TaskId> {
         match self {
-            JobEvent::StepRepeated { task, .. } | JobEvent::AttemptWithdrawn { task, .. } => Some(*task),
+            JobEvent::StepRepeated { task, .. }
+            | JobEvent::AttemptWithdrawn { task, .. }
+            | JobEvent::SealEnded { task, .. } => Some(*task),
             _ => None,
         }
     }
@@ -255,6 +306,11 @@ impl JobEvent {
         match self {
             JobEvent::Interrupted { workspace, .. }
             | JobEvent::Lost { workspace, .. }
+            | JobEvent::SealBegun(workspace)
+            | JobEvent::SealAssigned { workspace, .. }
+            | JobEvent::SealLost { workspace, .. }
+            | JobEvent::ResultsShared(workspace)
+            | JobEvent::Restarted { workspace, .. }
             | JobEvent::SlotReleased(workspace) => Some(workspace.run),
             _ => Some(self.task()?.step()?.0),
         }

@@ -44,6 +44,7 @@ pub mod run;
 pub(crate) mod run_number;
 pub mod schedule;
 pub mod scheduling;
+pub mod seal;
 pub mod share;
 pub mod sign_in;
 pub mod snapshot;

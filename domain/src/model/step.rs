@@ -50,6 +50,8 @@ pub struct Step {
     /// What the ended child runs of the step have reported.
     pub inner: Option<Box<Highlights>>,
     pub questions: Option<Box<crate::Questions>>,
+    /// The child runs from before the restarts of its job.
+    pub abandoned: Vec<RunId>,
 }
 
 layout! {
@@ -61,6 +63,7 @@ layout! {
     5 since V5: held_group;
     6 since V5: inner;
     7 since V5: questions;
+    8 since V7: abandoned;
 }
 
 impl Step {
@@ -127,6 +130,7 @@ impl Step {
             ends_as: None,
             inner: None,
             questions: None,
+            abandoned: Vec::new(),
         }
     }
 }

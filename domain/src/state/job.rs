@@ -16,6 +16,9 @@ impl State {
 
     pub(crate) fn obstacle_to_rebuild(&self, workspace: &Workspace) -> Option<&'static str> {
         let job = workspace.checkout_job()?;
+        if job.seals.is_some() {
+            return self.restart_of(workspace).err().map(|_| "it has no current seal");
+        }
         let needs_checkpoint = job.has_agent_work || workspace.checkpoint.is_some();
         if self.can_move(workspace) {
             None
@@ -30,6 +33,7 @@ impl State {
     pub fn can_take_over(&self, workspace: &Workspace, status: WorkspaceStatus) -> bool {
         let is_ready = status == WorkspaceStatus::Ready;
         match workspace.checkout_job() {
+            Some(job) if job.seals.is_some() => true,
             Some(job) => self.can_rebuild(workspace) || (is_ready && !job.has_leftovers),
             None => is_ready || self.can_move(workspace),
         }
@@ -46,26 +50,15 @@ impl State {
             folders.take_while(|((on, _), _)| on == disk).filter_map(|(_, key)| self.workspaces.get(key));
         rows.filter(|row| row.expires_at.is_none()).any(|row| {
             let Some(job) = &row.job else { return false };
+            let is_needed =
+                || job.seals.is_none() || self.has_further_steps(row) || self.has_further_cleanup(row);
             job.reserved_on.is_some()
+                || job.seals.as_ref().is_some_and(|seals| seals.is_due)
                 || self.tasks_in(&row.key).any(|task| !task.held && !task.is_parked())
                 || (worker.labels.contains_key(EXIT_LABEL)
-                    && (!self.can_rebuild(row) || self.is_checkpoint_behind(row)))
+                    && (!self.can_rebuild(row) || self.is_checkpoint_behind(row))
+                    && is_needed())
         })
-    }
-
-    /// Whether the values of the task's run may have been approved or published.
-    pub fn has_fixed_values(&self, task: &Task) -> bool {
-        let is_protected = |run: &Run| {
-            let environment = run
-                .origin
-                .git
-                .as_deref()
-                .zip(run.environment())
-                .and_then(|(git, name)| self.environment_for(git, name));
-            environment.is_some_and(|row| !row.protection.approvers.is_empty())
-        };
-        self.runs_around(task).any(|run| run.binding.is_some() || is_protected(run))
-            || self.job_of(task).is_some_and(|job| job.steps.iter().any(|step| step.has_effects))
     }
 
     pub fn job_of(&self, task: &Task) -> Option<&JobRecord> {
@@ -104,7 +97,7 @@ impl State {
 
     /// The definition of the task's own step, or of an earlier step of its job.
     pub(crate) fn definition_of(&self, task: &Task, earlier: Option<&JobStep>) -> Option<&StepDef> {
-        let (run, place) = task.id.step()?;
+        let (run, place) = task.id.step().filter(|_| !task.is_seal())?;
         let run = self.runs.get(&run)?;
         let (block, place) = earlier.map_or((run.block, place), |step| (step.block, step.place));
         self.definitions.get(&run.definition)?.block(block).get(usize::from(place))

@@ -16,6 +16,7 @@ pub mod indexes;
 mod job;
 pub mod listed;
 pub mod scheduling;
+pub(crate) mod seal;
 mod shares;
 pub mod table;
 

@@ -51,7 +51,12 @@ fn finish_with(cluster: &mut Cluster, id: ArtifactId, hash: u8) -> bool {
     cluster.state.artifacts.get(&id).is_some_and(|file| file.content.is_some())
 }
 
-fn put(cluster: &mut Cluster, task: TaskId, part: CheckpointPart, session: Option<&str>) -> ArtifactId {
+pub(super) fn put(
+    cluster: &mut Cluster,
+    task: TaskId,
+    part: CheckpointPart,
+    session: Option<&str>,
+) -> ArtifactId {
     let id = begin(cluster, task, part, session);
     assert!(finish(cluster, id));
     id

@@ -57,6 +57,7 @@ mod rounds;
 mod runs;
 mod schedules;
 mod sealed_settings;
+mod seals;
 mod sign_in;
 mod store;
 mod stored_fields;

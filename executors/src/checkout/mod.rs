@@ -134,8 +134,10 @@ impl Checkout {
 
     async fn origin(&self, ctx: &TaskCtx, draft: &Path) -> Option<Origin> {
         let commit = self.commit.as_ref()?;
-        // The host may prune LFS files, and the nodes do not keep them.
-        if self.lfs || !source::is_commit_kept(ctx, draft).await.ok()? {
+        let order = ctx.setup().and_then(|setup| setup.workspace.as_ref());
+        let has_agents = order.is_none_or(|order| order.agents || !order.sealed);
+        // The host may prune LFS files and commits, which must not cost the work of an agent.
+        if self.lfs || (has_agents && !source::is_commit_kept(ctx, draft).await.ok()?) {
             return None;
         }
         let pack = match self.target() {

@@ -52,6 +52,20 @@ impl Chain {
         Ok(Self { notes: notes.to_owned(), links })
     }
 
+    /// Writes the notes of links that another worker has stored.
+    pub(super) fn adopt(notes: &Path, stored: &[ArtifactRef], links: &[fs::File]) -> io::Result<()> {
+        fs::create_dir_all(notes)?;
+        let (chain, content_bytes) =
+            (Self { notes: notes.to_owned(), links: Vec::new() }, stored.iter().map(|file| file.bytes).sum());
+        for (file, link) in stored.iter().zip(links) {
+            chain.append(
+                &file.id,
+                &Link { encoded: Encoder::repeat(notes, link)?, content_bytes, base_list: None },
+            )?;
+        }
+        Ok(())
+    }
+
     pub(super) fn next_position(&self) -> u8 {
         self.links.len() as u8
     }

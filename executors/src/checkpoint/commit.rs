@@ -19,8 +19,9 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 use tempfile::{NamedTempFile, TempDir};
 
-use super::StoredFolder;
 use super::archive::{STAMP_DIGITS, open_root, read_section, record, write_section};
+use super::caches::CachedFiles;
+use super::{Area, StoredFolder};
 use crate::checkout::Checkout;
 use crate::checkout::{commit::resolve, git::entries};
 use crate::files::{Listed, Listing, folder_and_name, invalid, open_below, until_dropped};
@@ -175,16 +176,18 @@ impl Origin {
 }
 
 impl Omitted {
-    /// Lists a folder without the untouched files of its checkout. Without readable stamps, it omits none.
+    /// Lists a folder without the untouched files of its checkout and its caches. Without readable stamps, it omits none.
     pub(super) fn list(
         folder: &StoredFolder,
+        cached: &mut CachedFiles,
         is_cancelled: &dyn Fn() -> bool,
     ) -> io::Result<(Listing, Option<Self>)> {
         let content = std::fs::read(folder.private.join(STAMPS)).unwrap_or_default();
         let mut records = content.strip_suffix(END).unwrap_or_default();
         let head = read_section(&mut records).unwrap_or_default();
         let Ok((origin, stamped_at)) = serde_json::from_slice::<(Origin, SystemTime)>(&head) else {
-            return Ok((super::archive::list(folder, is_cancelled)?, None));
+            let is_own = |path: &Path, entry: &Listed| !cached.take(Area::Work, path, entry);
+            return Ok((Listing::filtered(open_root(folder)?, &["*"], is_cancelled, is_own)?, None));
         };
         let mut unseen: HashSet<&[u8]> = HashSet::with_capacity(entries(records).count());
         unseen.extend(entries(records));
@@ -197,7 +200,7 @@ impl Omitted {
             if is_untouched && is_pack(path) {
                 untouched_packs.push(path.to_owned());
             }
-            !is_untouched || is_pack(path)
+            (!is_untouched || is_pack(path)) && !cached.take(Area::Work, path, entry)
         })?;
         let outdated = entries(records).filter(|known| unseen.contains(*known));
         let mut outdated: Vec<&Path> =

@@ -90,6 +90,23 @@ impl Encoder {
         Ok(Self { output, position, offset: FIRST_OFFSET, known, index, spans, chunk, rolling_hash: 0 })
     }
 
+    /// Cuts the chunks of a link again, which yields its index.
+    pub(super) fn repeat(folder: &Path, mut link: &File) -> io::Result<Encoded> {
+        link.seek(SeekFrom::End(-8))?;
+        let end = read_number(&mut link)?;
+        link.seek(SeekFrom::Start(FIRST_OFFSET))?;
+        let mut encoder = Self::new(folder, 0, |_| Ok(Vec::new()))?;
+        io::copy(
+            &mut BufReader::with_capacity(BUFFER_BYTES, link.take(end.saturating_sub(FIRST_OFFSET))),
+            &mut encoder,
+        )?;
+        // A chunk that was left out would shift all later ones.
+        let is_same = encoder.offset + encoder.chunk.len() as u64 == end;
+        encoder
+            .finish()
+            .map(|encoded| Encoded { index: if is_same { encoded.index } else { Vec::new() }, ..encoded })
+    }
+
     pub(super) fn finish(mut self) -> io::Result<Encoded> {
         if !self.chunk.is_empty() {
             self.end_chunk()?;

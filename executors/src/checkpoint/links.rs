@@ -1,7 +1,7 @@
 //! Stores a folder or a conversation as the next link of its chain, and reads it back.
 //!
 //! The stream of a folder is a base or its changes, after two sections: a [`Preface`], and the outdated paths of the
-//! commit. Links make a repeated byte free to send. Bases make an unchanged file free to read.
+//! commit. A seal then has the other parts of its job. Links make a repeated byte free to send. Bases make an unchanged file free to read.
 
 use std::fs::File;
 use std::io::{self, BufReader, Seek};
@@ -13,10 +13,12 @@ use orc_client::{TaskCtx, TaskError, Upload};
 use serde::{Deserialize, Serialize};
 
 use super::archive::{self, Selected, read_section, remove, write_section};
+use super::caches::CachedFiles;
 use super::chain::{Chain, Link};
 use super::commit::{Omitted, Origin, Repeated};
 use super::delta::Decoder;
-use super::{StoredFolder, download, find, read_steadily, send, upload};
+use super::job::{self, JobHead, ListedJob, StoredJob};
+use super::{Area, StoredFolder, download, find, read_steadily, send, upload};
 use crate::files::{Listing, until_dropped};
 use crate::setup::files_failed;
 
@@ -25,6 +27,8 @@ struct Preface {
     /// The position of the link with the base, unless this stream is a base.
     base: Option<usize>,
     origin: Option<Origin>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    job: Option<JobHead>,
 }
 
 /// About the length of the headers and the padding of one entry in a tar archive.
@@ -69,7 +73,11 @@ pub(super) fn pack_folder(
     chain: &Chain,
     is_cancelled: &dyn Fn() -> bool,
 ) -> io::Result<Link> {
-    let (listing, omitted) = Omitted::list(folder, is_cancelled)?;
+    let mut cached = CachedFiles::read(&folder.private);
+    let (listing, omitted) = Omitted::list(folder, &mut cached, is_cancelled)?;
+    let is_sealed = folder.private.join(job::MARK).exists();
+    let (job, own_bytes) =
+        (is_sealed.then(|| ListedJob::of(folder, cached, is_cancelled)).transpose()?, listing.bytes());
     let (origin, outdated) = omitted.map(|omitted| (omitted.origin, omitted.outdated)).unzip();
     let (base, base_list) = chain.base()?.unzip();
     let packed_bytes =
@@ -77,10 +85,15 @@ pub(super) fn pack_folder(
     let folder_bytes = packed_bytes(&listing);
     let selected = Selected::new(folder, listing, base_list.as_deref(), true)?;
     let unchanged_bytes = folder_bytes - packed_bytes(&selected.listing);
-    let preface = Preface { base: base.filter(|_| selected.base_list.is_none()), origin };
+    let preface = Preface {
+        base: base.filter(|_| selected.base_list.is_none()),
+        origin,
+        job: job.as_ref().map(|job| job.head.clone()),
+    };
     let mut output = chain.encoder()?;
     write_section(&mut output, &serde_json::to_vec(&preface)?)?;
     write_section(&mut output, &outdated.unwrap_or_default())?;
+    job.iter().try_for_each(|job| job.write(folder, own_bytes, &mut output, is_cancelled))?;
     selected.write(folder, &mut output, is_cancelled)?;
     let encoded = output.finish()?;
     Ok(Link { content_bytes: unchanged_bytes + encoded.stream_bytes, encoded, base_list: selected.base_list })
@@ -89,22 +102,26 @@ pub(super) fn pack_folder(
 /// The last state of a folder in a chain.
 pub(super) struct LinkedFolder {
     pub(super) omitted: Option<Omitted>,
+    pub(super) job: Option<StoredJob>,
     base: BufReader<Decoder>,
     changes: Option<BufReader<Decoder>>,
 }
 
 impl LinkedFolder {
     pub(super) fn open(links: &Arc<[File]>) -> io::Result<Self> {
-        let open = |position| -> io::Result<(Preface, Vec<u8>, BufReader<Decoder>)> {
+        let open = |position| -> io::Result<(Option<usize>, Self)> {
             let mut stream = Decoder::open(links, position)?;
-            Ok((serde_json::from_slice(&read_section(&mut stream)?)?, read_section(&mut stream)?, stream))
+            let preface: Preface = serde_json::from_slice(&read_section(&mut stream)?)?;
+            let outdated = read_section(&mut stream)?;
+            let omitted = preface.origin.map(|origin| Omitted { origin, outdated });
+            let job = preface.job.map(|head| StoredJob::read(head, &mut stream)).transpose()?;
+            Ok((preface.base, Self { omitted, job, base: stream, changes: None }))
         };
-        let (preface, outdated, last) = open(links.len().saturating_sub(1))?;
-        let omitted = preface.origin.map(|origin| Omitted { origin, outdated });
-        Ok(match preface.base {
-            Some(position) => Self { omitted, base: open(position)?.2, changes: Some(last) },
-            None => Self { omitted, base: last, changes: None },
-        })
+        let (position, last) = open(links.len().saturating_sub(1))?;
+        let Some(position) = position else { return Ok(last) };
+        let Self { job, mut base, .. } = open(position)?.1;
+        job.iter().try_for_each(|job| job.skip_areas(&mut base))?;
+        Ok(Self { base, changes: Some(last.base), ..last })
     }
 
     /// Replaces the content of the folder. `checkout` must have the omitted files. `held` lasts until the last write.
@@ -114,10 +131,30 @@ impl LinkedFolder {
         checkout: Option<Repeated>,
         held: impl Send + 'static,
     ) -> io::Result<()> {
-        let target = folder.clone();
+        self.unpack_job(folder, checkout, None, held).await.map(drop)
+    }
+
+    /// With the `archives` of its caches, this also restores the other parts of a job.
+    pub(super) async fn unpack_job<H: Send + 'static>(
+        self,
+        folder: &StoredFolder,
+        checkout: Option<Repeated>,
+        archives: Option<Vec<File>>,
+        held: H,
+    ) -> io::Result<H> {
+        let (target, Self { omitted, job, mut base, mut changes }) = (folder.clone(), self);
         let unpacked = until_dropped(move |_| {
-            let (commit, mut files) = (self.omitted.zip(checkout), None);
-            archive::unpack(&target, self.base, self.changes, || {
+            let (commit, mut files, last) =
+                (omitted.zip(checkout), None, changes.as_mut().unwrap_or(&mut base));
+            match (&job, &archives) {
+                (Some(job), Some(archives)) => job.unpack_areas(&target, archives, last)?,
+                (Some(job), None) => job.skip_areas(last)?,
+                (None, _) => {}
+            }
+            archive::unpack(&target, base, changes, || {
+                if let Some((job, archives)) = job.as_ref().zip(archives.as_ref()) {
+                    job.put_back_caches(Area::Work, &target, archives)?;
+                }
                 files = commit
                     .as_ref()
                     .map(|(omitted, checkout)| omitted.put_back(checkout, &target))
@@ -126,11 +163,11 @@ impl LinkedFolder {
             })?;
             Ok((commit.map(|(omitted, _)| omitted).zip(files), held))
         });
-        let (restored, _held) = unpacked.await?;
+        let (restored, held) = unpacked.await?;
         if let Some((omitted, files)) = restored {
             omitted.stamp(&folder.private, files).await?;
         }
-        Ok(())
+        Ok(held)
     }
 }
 

@@ -1,11 +1,14 @@
 //! Stores a folder in the cluster, and rebuilds it on any worker. See decision 077.
 
 mod archive;
+mod caches;
 mod chain;
 mod commit;
 mod delta;
 pub(crate) mod effects;
+mod job;
 mod links;
+pub(crate) mod seal;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -22,7 +25,9 @@ use tempfile::NamedTempFile;
 
 use self::archive::{BASE_LIST, Packed, remove};
 pub(crate) use self::archive::{check_size, read_optional, read_section, write_section, write_whole};
+pub(crate) use self::caches::CacheOrigin;
 pub(crate) use self::commit::Origin;
+pub(crate) use self::job::{Area, MARK as SEALED_MARK};
 use self::links::LinkedFolder;
 pub(crate) use self::links::{download_conversation, upload_conversation};
 use crate::files::{decompressed, file_pieces, until_dropped};
@@ -99,6 +104,7 @@ impl StoredFolder {
 
     async fn upload_state(&self, ctx: &TaskCtx, is_final: bool) -> Result<(), TaskError> {
         self.check_tools(ctx).await?;
+        caches::forget_missing(ctx, &self.private).await?;
         let name = if is_final { "/final" } else { "/changes" };
         let (notes, folder) = (self.private.join(NOTES), self.clone());
         let linked = links::store(
@@ -128,9 +134,11 @@ impl StoredFolder {
         upload(ctx, name, packed.file.path()).await
     }
 
-    /// Fails if a workspace would lose packages on another worker. Without a workspace, no later step needs them.
+    /// Fails if a workspace would lose packages on another worker. A seal holds them, and without a workspace no later
+    /// step needs them.
     async fn check_tools(&self, ctx: &TaskCtx) -> Result<(), TaskError> {
-        let Some(order) = ctx.setup().and_then(|setup| setup.workspace.as_ref()) else { return Ok(()) };
+        let order = ctx.setup().and_then(|setup| setup.workspace.as_ref());
+        let Some(order) = order.filter(|order| !order.sealed) else { return Ok(()) };
         let (folder, is_repeated) = (self.clone(), order.recorded);
         let checked = until_dropped(move |is_cancelled| {
             // A job repeats the scripts before its first checkpoint, which has made the identity.
@@ -221,18 +229,30 @@ pub(crate) async fn enter(
     if workspace.private.join(IDENTITY).try_exists().map_err(files_failed)? {
         return Ok(workspace);
     }
-    match StoredFolder::of(&workspace).restore(ctx, &find(ctx, None).await?, workspaces.copies(), turn).await
-    {
+    let restored = if order.sealed {
+        seal::restore(ctx, workspaces, order, workspace, turn).await
+    } else {
+        let (folder, found) = (StoredFolder::of(&workspace), find(ctx, None).await?);
+        folder.restore(ctx, &found, workspaces.copies(), turn).await.map(|()| workspace)
+    };
+    match restored {
         Err(error) if error.code == codes::ARTIFACT_LOST => {
             let message =
                 format!("the workspace is not on this worker, and cannot be restored: {}", error.message);
             Err(TaskError::permanent(WORKSPACE_LOST, message))
         }
-        restored => restored.map(|()| workspace),
+        Err(error) if order.sealed && !crate::faults::is_of_worker(ctx, &error) => {
+            Err(TaskError::new(WORKSPACE_LOST, format!("its worker cannot restore it: {}", error.message)))
+        }
+        restored => restored,
     }
 }
 
-/// Whether the attempt belongs to a job that repeats its scripts after a loss. Its agents need checkpoints.
+pub(crate) fn is_sealed(ctx: &TaskCtx) -> bool {
+    ctx.setup().and_then(|setup| setup.workspace.as_ref()).is_some_and(|order| order.sealed)
+}
+
+/// Whether the attempt belongs to a job that can start again after a loss. Its agents need checkpoints.
 pub(crate) fn is_recorded(ctx: &TaskCtx) -> bool {
     ctx.setup().and_then(|setup| setup.workspace.as_ref()).is_some_and(|order| order.recorded)
 }

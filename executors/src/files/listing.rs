@@ -33,6 +33,7 @@ pub(crate) struct Listed {
     pub(crate) inode: u64,
     /// The time of the last change to content or attributes. A program cannot set it.
     pub(crate) changed_at: SystemTime,
+    pub(crate) modified_at: SystemTime,
     /// If two listings have the same stamp for a path, the entry has not changed in between.
     pub(crate) stamp: u64,
 }
@@ -63,6 +64,16 @@ impl Listing {
             Ok(())
         })?;
         Ok(Self { root, selection, entries })
+    }
+
+    /// Visits the entries of a selection without keeping them.
+    pub(crate) fn visit(selection: &Selection, visit: &mut dyn FnMut(&Path, &Listed)) -> io::Result<()> {
+        let now = SystemTime::now();
+        let mut each = |found: &super::pack::Found<'_>| {
+            visit(found.path, &Listed::of(found.kind, &found.stat, now));
+            Ok(())
+        };
+        selection.walk(&|| false, &mut each).map(drop)
     }
 
     pub(crate) fn bytes(&self) -> u64 {
@@ -133,6 +144,11 @@ impl Listed {
             bytes: if kind.is_file() { stat.st_size.unsigned_abs() } else { 0 },
             inode: stat.st_ino,
             changed_at,
+            modified_at: SystemTime::UNIX_EPOCH
+                + Duration::new(
+                    stat.st_mtime.try_into().unwrap_or(0),
+                    stat.st_mtime_nsec.try_into().unwrap_or(0),
+                ),
             stamp: hasher.finish(),
         }
     }

@@ -37,7 +37,9 @@ pub(crate) use sources::Sources;
 pub(crate) use times::FileTimes;
 pub(crate) use transfer::{Content, Packing, Source, file_pieces, hash, measure, receive, until_dropped};
 pub use transfer::{UnpackError, unpack_artifact};
-pub(crate) use unpack::{LinkToSource, PartlyUnpacked, Restoring, Unpacked, unpack_without};
+pub(crate) use unpack::{
+    LinkToSource, PartlyUnpacked, Restoring, Unpacked, unpack_cache_without, unpack_without,
+};
 
 /// The maximum number of files, folders and links in one archive.
 const ENTRIES_MAX: u64 = 10_000_000;

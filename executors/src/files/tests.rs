@@ -316,8 +316,12 @@ fn a_cache_that_cannot_be_completed_fails_each_step_with_a_cache() {
 async fn a_cancel_leaves_no_part_of_a_cache_in_a_shared_folder() {
     let (target, stored) = (tree(""), tempfile::NamedTempFile::new().unwrap());
     tokio::fs::write(&stored, pack(&tree("seq 99999 >a; touch b"), ".").unwrap()).await.unwrap();
-    let content =
-        Content { source: Source::Verified(stored.into_file()), is_compressed: false, bytes_max: u64::MAX };
+    let content = Content {
+        source: Source::Verified(stored.into_file()),
+        is_compressed: false,
+        bytes_max: u64::MAX,
+        floor: None,
+    };
     let cache = Restoring { is_shared: true, is_absent: true, ..Restoring::default() };
     receive(content, File::open(&target).unwrap(), Some(cache), &0.into(), async {}).await.unwrap();
     assert_eq!(shell(&target, "echo $(ls -A)"), r"a b\n");

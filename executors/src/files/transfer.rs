@@ -44,8 +44,12 @@ pub enum UnpackError {
 /// Returns an [`UnpackError`]. The files that were complete before the error remain.
 pub async fn unpack_artifact(download: ArtifactDownload, into: &Path) -> Result<u64, UnpackError> {
     let target = std::fs::create_dir_all(into).and_then(|()| File::open(into)).map_err(about(into))?;
-    let content =
-        Content { source: Source::Download(Box::new(download)), is_compressed: false, bytes_max: u64::MAX };
+    let content = Content {
+        source: Source::Download(Box::new(download)),
+        is_compressed: false,
+        bytes_max: u64::MAX,
+        floor: None,
+    };
     Ok(receive(content, target, None, &AtomicU64::new(0), std::future::pending()).await?.entries)
 }
 
@@ -55,6 +59,8 @@ pub(crate) struct Content {
     pub(crate) is_compressed: bool,
     /// The stated length of the plain archive.
     pub(crate) bytes_max: u64,
+    /// No file of an artifact gets an earlier time.
+    pub(crate) floor: Option<std::time::SystemTime>,
 }
 
 pub(crate) enum Source {
@@ -66,7 +72,7 @@ pub(crate) enum Source {
 /// until the whole download has been verified and has no conflict with the target. Writing has stopped when
 /// this function returns.
 pub(crate) async fn receive(
-    Content { source, is_compressed, bytes_max }: Content,
+    Content { source, is_compressed, bytes_max, floor }: Content,
     target: File,
     cache: Option<Restoring>,
     progress: &AtomicU64,
@@ -94,10 +100,14 @@ pub(crate) async fn receive(
             input.ignores_abort = true;
         }
         // A thread that waits for a download would delay the report of an invalid archive.
+        let unpack = |archive: &mut dyn Read| match floor {
+            Some(floor) => super::unpack::unpack_after(archive, bytes_max, target, floor),
+            None => unpack(archive, bytes_max, target, cache),
+        };
         let unpacked = if is_compressed && input.spooled.is_some() {
-            read_ahead(decompressed(&mut input)?, |archive| unpack(archive, bytes_max, target, cache))
+            read_ahead(decompressed(&mut input)?, |mut archive| unpack(&mut archive))
         } else {
-            let unpacked = unpack(plain(&mut input, is_compressed)?, bytes_max, target, cache)?;
+            let unpacked = unpack(&mut plain(&mut input, is_compressed)?)?;
             // The hash is known only after the last byte, which may follow the archive's end marker.
             io::copy(&mut input, &mut io::sink()).map(|_| unpacked)
         };

@@ -98,6 +98,25 @@ pub(crate) fn unpack_without(
     write_entries(input, u64::MAX, target, None, is_skipped).map(drop)
 }
 
+pub(crate) fn unpack_cache_without(
+    input: impl Read,
+    target: File,
+    cache: &Restoring,
+    is_skipped: &dyn Fn(&Path) -> bool,
+) -> io::Result<()> {
+    write_entries(input, u64::MAX, target, Some(cache), is_skipped).map(drop)
+}
+
+/// Unpacks an artifact, and gives no file a time before `floor`.
+pub(super) fn unpack_after(
+    input: impl Read,
+    bytes_max: u64,
+    target: File,
+    floor: SystemTime,
+) -> io::Result<Unpacked> {
+    write_with(Cursor { floor, ..Cursor::new(target, None) }, input, bytes_max, None, &|_| false)
+}
+
 pub(super) fn write_entries(
     input: impl Read,
     bytes_max: u64,
@@ -105,9 +124,16 @@ pub(super) fn write_entries(
     cache: Option<&Restoring>,
     is_skipped: &dyn Fn(&Path) -> bool,
 ) -> io::Result<Unpacked> {
-    let before = cache.and_then(|cache| cache.before);
-    let mut cursor =
-        Cursor { target, before, open: Vec::new(), replaced: PathSample::default(), has_written: false };
+    write_with(Cursor::new(target, cache.and_then(|cache| cache.before)), input, bytes_max, cache, is_skipped)
+}
+
+fn write_with(
+    mut cursor: Cursor,
+    input: impl Read,
+    bytes_max: u64,
+    cache: Option<&Restoring>,
+    is_skipped: &dyn Fn(&Path) -> bool,
+) -> io::Result<Unpacked> {
     let (times, mut index) = (cache.and_then(|cache| cache.times.as_ref()), 0);
     let entries = for_each_entry(input, bytes_max, |path, entry| {
         let time = times.map(|times| times.get(index)).transpose()?;
@@ -236,6 +262,7 @@ impl<R: Read> Read for Limited<'_, R> {
 struct Cursor {
     target: File,
     before: Option<SystemTime>,
+    floor: SystemTime,
     open: Vec<OpenFolder>,
     replaced: PathSample,
     /// Whether the target has got a file, a link or a new folder.
@@ -263,6 +290,11 @@ impl Attributes {
 }
 
 impl Cursor {
+    fn new(target: File, before: Option<SystemTime>) -> Self {
+        let (floor, replaced) = (SystemTime::UNIX_EPOCH, PathSample::default());
+        Self { target, before, floor, open: Vec::new(), replaced, has_written: false }
+    }
+
     fn write(
         &mut self,
         path: &Path,
@@ -274,7 +306,7 @@ impl Cursor {
         let modified = Duration::new(entry.header().mtime()?, nanoseconds(entry).unwrap_or(0));
         let modified = SystemTime::UNIX_EPOCH.checked_add(time.unwrap_or(modified));
         let modified = modified.unwrap_or(SystemTime::UNIX_EPOCH);
-        let modified = self.before.map_or(modified, |limit| moved_before(limit, modified));
+        let modified = self.before.map_or(modified, |limit| moved_before(limit, modified)).max(self.floor);
         let attributes = Attributes { mode: entry.header().mode()?, modified };
         match entry.header().entry_type() {
             EntryType::Directory => {

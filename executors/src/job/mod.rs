@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use orc_client::TaskError;
 
 pub(crate) use confined::{ConfinedFolders, is_mount_link, mount_point};
-pub(crate) use temp::{TempFolder, remove_temp_folder, temp_folder_of};
+pub(crate) use temp::{TempFolder, remove_temp_folder, restore_temp_folder, temp_folder_of, temp_path_of};
 
 use crate::Workdir;
 use crate::place::no_folder;

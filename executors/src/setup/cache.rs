@@ -13,6 +13,7 @@ use serde::{Deserialize, Deserializer, de::Error as _};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
+use super::cache_notes::Agreement;
 use super::cache_paths::{Base, by_base};
 use super::{
     Destination, FILES_FAILED, Prepared, StepSetup, When, files_failed, leaves, text_list, transfer_failed,
@@ -113,7 +114,7 @@ impl StepSetup {
 #[derive(Clone)]
 pub(super) struct CachePart {
     pub(super) base: Base,
-    patterns: Vec<String>,
+    pub(super) patterns: Vec<String>,
     key: String,
     /// The absolute paths that the files may contain. For a relocatable cache, only its folder within the workspace.
     location: Vec<String>,
@@ -583,6 +584,7 @@ impl Prepared<'_> {
                 .keeping_hard_links(true)
                 .moving_times_to(times.clone())
         });
+        let began = SystemTime::now();
         let stored = self.unless_cancelled(self.upload(&name, true, upload, selection)).await??;
         if stored.is_none() && !links.is_empty() {
             return Ok(());
@@ -593,6 +595,9 @@ impl Prepared<'_> {
             TaskError::permanent(FILES_FAILED, format!("{why}: {advice}"))
         };
         let archive = stored.ok_or_else(empty)?;
+        let packed =
+            self.select(part.base, &patterns).map(|selection| selection.without(self.sources_in(part.base)));
+        self.note_cache(part, packed, archive.clone(), times.as_ref(), Agreement::Saved(began)).await;
         if let Some(builder) = &part.builder {
             let (name, note) = (part.name_of_builder(&key, &archive.sha256), json!(builder).to_string());
             self.unless_cancelled(self.upload_note(&name, note.as_bytes())).await??;
@@ -640,7 +645,7 @@ impl Prepared<'_> {
         }
     }
 
-    fn select(&self, base: Base, patterns: &[String]) -> io::Result<Selection> {
+    pub(super) fn select(&self, base: Base, patterns: &[String]) -> io::Result<Selection> {
         Selection::new(self.open_base(base, false)?, patterns)
     }
 
@@ -650,7 +655,7 @@ impl Prepared<'_> {
         inside.map(|inside| self.sources.seen_from(inside)).unwrap_or_default()
     }
 
-    fn folder_of(&self, base: Base) -> PathBuf {
+    pub(super) fn folder_of(&self, base: Base) -> PathBuf {
         match base {
             Base::Up(levels) => {
                 self.seen_at(&self.dir.path).ancestors().nth(levels).unwrap_or(Path::new("/")).to_owned()

@@ -11,6 +11,7 @@ use orc_client::{TaskError, Upload};
 use tokio::time::timeout;
 
 use super::cache::{CachePart, unpack_failed};
+use super::cache_notes::Agreement;
 use super::{Prepared, files_failed, stopped, transfer_failed, turn_to_unpack};
 use crate::files::{self, Content, FileTimes, Obtained, Packing, Selection, Source, UnpackError, Unpacked};
 
@@ -61,8 +62,16 @@ impl Prepared<'_> {
                     (target, Some(cache))
                 }
             };
+            let alone = cache.as_ref().filter(|cache| cache.is_absent).and_then(|cache| cache.before);
             match files::receive(content, target, cache, &progress, self.ctx.cancelled()).await {
-                Ok(unpacked) => Ok((unpacked, obtained)),
+                Ok(unpacked) => {
+                    if let (Destination::Cache(part, _, times), Some(before)) = (destination, alone) {
+                        let selection = self.select(part.base, &part.patterns);
+                        self.note_cache(part, selection, file.clone(), times, Agreement::Restored(before))
+                            .await;
+                    }
+                    Ok((unpacked, obtained))
+                }
                 Err(_) if self.ctx.is_cancelled() => Err(stopped()),
                 Err(UnpackError::Download(error)) => Err(transfer_failed(error)),
                 Err(UnpackError::Files(error)) => Err(unpack_failed(error)),
@@ -104,7 +113,11 @@ impl Prepared<'_> {
             Some((copy, obtained)) => (Source::Verified(copy), obtained),
             None => (Source::Download(Box::new(download())), Obtained::Downloaded),
         };
-        Ok((Content { source, is_compressed: compressed().is_some(), bytes_max: file.bytes }, obtained))
+        let floor = self.checked_out_at.filter(|_| !is_cache);
+        Ok((
+            Content { source, is_compressed: compressed().is_some(), bytes_max: file.bytes, floor },
+            obtained,
+        ))
     }
 
     /// Returns `None` if no file matches the paths. The argument of `upload` says whether the archive has hard links.

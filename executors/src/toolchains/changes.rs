@@ -1,5 +1,5 @@
-//! Notices what steps have installed into their job's copies. A checkpoint cannot carry such packages, because
-//! their files contain the path of the copy.
+//! Notices what steps have installed into their job's copies. Only a seal can carry such packages, because their
+//! files contain the path of the copy.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -17,26 +17,38 @@ pub(crate) fn check_unchanged(
     is_cancelled: &dyn Fn() -> bool,
 ) -> io::Result<()> {
     for copies in [workspace.root.with_file_name(COPIES), workspace.private.join(SANDBOXED).join(COPIES)] {
-        for entry in fs::read_dir(&copies).into_iter().flatten() {
-            let mark = entry?.path();
-            let is_mark = mark.extension() == Some(OsStr::new(MARK));
-            let Some(name) = mark.file_stem().filter(|_| is_mark).map(Path::new) else { continue };
-            let since = since.max(fs::metadata(&mark)?.modified()?);
-            let listing = Listing::of(open_inside(&copies, name, false)?, &["*"], is_cancelled)?;
-            let is_changed = listing.entries.iter().any(|(path, file)| {
-                // Python compiles its own library as it runs.
-                file.changed_at > since
-                    && !file.kind.is_dir()
-                    && !path.iter().any(|part| part == "__pycache__")
-            });
-            if is_changed {
-                return Err(invalid(format!(
-                    "a step has installed packages into the tool {}, which cannot be stored: install them into \
-                     the workspace instead",
-                    name.display()
-                )));
-            }
+        if let Some(name) = changed_copies(&copies, since, is_cancelled)?.first() {
+            return Err(invalid(format!(
+                "a step has installed packages into the tool {name}, which cannot be stored: install them into the \
+                 workspace instead"
+            )));
         }
     }
     Ok(())
+}
+
+/// The names of such copies in a folder, each followed by that of its mark.
+pub(crate) fn changed_copies(
+    copies: &Path,
+    since: SystemTime,
+    is_cancelled: &dyn Fn() -> bool,
+) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(copies).into_iter().flatten() {
+        let mark = entry?.path();
+        let is_mark = mark.extension() == Some(OsStr::new(MARK));
+        let Some(name) = mark.file_stem().filter(|_| is_mark).map(Path::new) else { continue };
+        let since = since.max(fs::metadata(&mark)?.modified()?);
+        let listing = Listing::of(open_inside(copies, name, false)?, &["*"], is_cancelled)?;
+        let is_changed = listing.entries.iter().any(|(path, file)| {
+            // Python compiles its own library as it runs.
+            let is_compiled = path.iter().any(|part| part == "__pycache__")
+                || listing.entries.contains_key(&path.join("__pycache__"));
+            file.changed_at > since && !is_compiled
+        });
+        if is_changed {
+            names.extend([name.display().to_string(), format!("{}.{MARK}", name.display())]);
+        }
+    }
+    Ok(names)
 }

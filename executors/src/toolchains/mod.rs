@@ -13,24 +13,24 @@ use orc_client::{TaskCtx, TaskError};
 use orc_internal::toolchains::{Tool, VERSION_RULE, version};
 use serde_json::Value;
 
-pub(crate) use self::changes::check_unchanged;
+pub(crate) use self::changes::{changed_copies, check_unchanged};
 use self::micromamba::Installer;
 pub(crate) use self::micromamba::PROGRAM as MICROMAMBA;
-use crate::Workdir;
 use crate::files::open_inside;
 use crate::process::Folder;
 use crate::sandbox::on_path;
 use crate::setup::StepSetup;
 use crate::workdir::AttemptDir;
 use crate::workspaces::packages::PackageCache;
+use crate::{Workdir, Workspaces};
 
 const TOOL_UNAVAILABLE: &str = "TOOL_UNAVAILABLE";
 /// The folder in which a sandbox sees its toolchains.
 const MOUNT: &str = "/run/orc/tools";
 /// The folder with the copies of a job.
-const COPIES: &str = "tools";
+pub(crate) const COPIES: &str = "tools";
 /// The private folder of a workspace that holds the [`COPIES`] of its sandboxes.
-const SANDBOXED: &str = "sandboxed";
+pub(crate) const SANDBOXED: &str = "sandboxed";
 /// The extension of the file that marks a copy as installed.
 const MARK: &str = "complete";
 
@@ -76,6 +76,40 @@ pub(crate) async fn install(
         setup.toolchains.push(Toolchain { exact, ..toolchain });
     }
     Ok(temporary)
+}
+
+/// The names of the installed copies in a folder, such as `python-3.12`.
+pub(crate) fn installed(copies: &Path) -> Vec<String> {
+    let names = std::fs::read_dir(copies)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter_map(|entry| entry.file_name().into_string().ok());
+    let mut names =
+        Vec::from_iter(names.filter_map(|name| Some(name.strip_suffix(MARK)?.strip_suffix('.')?.to_owned())));
+    names.sort_unstable();
+    names
+}
+
+/// Installs a copy of a restored job, because its files may link to it.
+pub(crate) async fn reinstall(
+    ctx: &TaskCtx,
+    workspaces: &Workspaces,
+    copies: &Path,
+    name: &str,
+    is_confined: bool,
+) -> Result<(), TaskError> {
+    let named = name.split_once('-').and_then(|(tool, text)| Tool::of_name(tool).zip(version(text)));
+    let Some(((tool, version), program)) = named.zip(MICROMAMBA.as_deref()) else {
+        return Err(TaskError::permanent(TOOL_UNAVAILABLE, format!("this worker cannot install {name:.40}")));
+    };
+    let installer = Installer {
+        ctx,
+        program,
+        cache: PackageCache::in_base(workspaces.base()),
+        credentials: mirrors::credentials(),
+    };
+    installer.ensure(&Toolchain::new(tool, version.to_owned(), copies, is_confined)).await.map(drop)
 }
 
 /// A sandbox may change its copies, so a step on the machine must never run those. They are also apart from the

@@ -11,7 +11,6 @@ pub mod messages;
 pub mod orders;
 pub(crate) mod path_name;
 pub mod poll;
-mod rebuild;
 mod service_groups;
 pub mod session;
 pub mod session_results;

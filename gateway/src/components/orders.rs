@@ -14,9 +14,9 @@ use orc_domain::{
     StepStatus, Task, TaskId, Token,
 };
 use orc_services::{budgets, repositories::check_pull_request};
+use orc_workflow::job_order;
 use serde_json::{Map, Value};
 
-use super::rebuild;
 use crate::{Gateway, http::problem::Refusal, render};
 
 /// The delivery of an order may take this part of its time limit, or [`DELAY_TOLERATED_MS`].
@@ -28,7 +28,17 @@ impl Gateway {
     /// if the attempt has ended. If this node lacks the run or a secret, the attempt is marked as failed and
     /// the result is also `None`.
     pub async fn task_order(&self, delivery: &Delivery) -> Option<WithSetup<TaskOrder>> {
-        let id = delivery.task.id;
+        if !delivery.task.is_seal() {
+            return self.order_of_work(delivery).await;
+        }
+        let mut setup = Box::<Setup>::default();
+        setup.workspace = self.workspace_order(&delivery.task);
+        Some(WithSetup::new(render::task::order(&delivery.task, delivery.token, None)?, Some(setup)))
+    }
+
+    async fn order_of_work(&self, delivery: &Delivery) -> Option<WithSetup<TaskOrder>> {
+        let (id, task) = (delivery.task.id, &delivery.task);
+        let unsent = |failure| self.fail_undeliverable(id, delivery.token, failure);
         let place = id.step().and_then(|(run, step)| {
             let run = self.cluster.run(&run)?;
             Some((self.cluster.definition(&run.definition)?, run, step))
@@ -38,30 +48,28 @@ impl Gateway {
             // needed to fill in secrets, so fail the attempt. If the run has already ended, the cluster
             // rejects the failure as stale.
             let message = format!("{} does not know the task's run", self.cluster.node());
-            self.fail_undeliverable(id, delivery.token, Failure::new(codes::NOT_READY, message));
+            unsent(Failure::new(codes::NOT_READY, message));
             return None;
         }
         if let Some((definition, run, _)) = &place
             && let Some(failure) = self.lasting_obstacle(&delivery.task, run, definition).await
         {
-            self.fail_attempt(id, delivery.token, failure, false);
+            let is_retryable = &*failure.code == codes::NOT_READY;
+            self.fail_attempt(id, delivery.token, failure, is_retryable);
             return None;
         }
         let unread = |error| Some(Failure::new(codes::NOT_READY, Refusal::from(error).detail()));
-        if let Some(failure) =
-            budgets::check_worker(&self.cluster, &delivery.task).await.unwrap_or_else(unread)
-        {
-            self.fail_undeliverable(id, delivery.token, failure);
+        if let Some(failure) = budgets::check_worker(&self.cluster, task).await.unwrap_or_else(unread) {
+            unsent(failure);
             return None;
         }
-        let (task, repeated) = (&delivery.task, delivery.task.repeated_step());
+        let repeated = task.repeated_step();
         let step = place.as_ref().and_then(|(definition, run, own)| {
             let (block, place) = repeated.map_or((run.block, *own), |step| (step.block, step.place));
             definition.block(block).get(usize::from(place))
         });
         let name = step.map(|step| step.id.to_string());
         let mut order = crate::render::task::order(task, delivery.token, name)?;
-        let unsent = |failure| self.fail_undeliverable(id, delivery.token, failure);
         let mut secrets = None;
         if let Some((step, (_, run, _))) = step.zip(place.as_ref()) {
             secrets = self.fill_order(&mut order, task, run, step).await.map_err(unsent).ok()?;
@@ -72,9 +80,10 @@ impl Gateway {
         };
         if step.filter(|_| repeated.is_some()).map_or(task.has_setup(), |step| step.options.has_setup) {
             let Some(split) = split_setup(&order.payload) else {
-                let failure =
-                    Failure::new(codes::INVALID_PAYLOAD, "the task's payload has lost its `orc.setup` field");
-                unsent(failure);
+                unsent(Failure::new(
+                    codes::INVALID_PAYLOAD,
+                    "the task's payload has lost its `orc.setup` field",
+                ));
                 return None;
             };
             (order.payload, setup.step) = split;
@@ -111,6 +120,16 @@ impl Gateway {
 
     /// A failure that no further attempt would avoid.
     async fn lasting_obstacle(&self, task: &Task, run: &Run, definition: &Definition) -> Option<Failure> {
+        if task.job.as_ref().is_some_and(|job| job.cause.is_some() && !job.has_seals)
+            && task.repeated_step().is_none()
+        {
+            let task = task.clone();
+            match self.cluster.reader().inspect(move |state| job_order::changed_output(state, &task)).await {
+                Ok(None) => {}
+                Ok(changed) => return changed,
+                Err(error) => return Some(Failure::new(codes::NOT_READY, error.to_string())),
+            }
+        }
         self.secrets.check_first_task(run, definition).await.or_else(|| check_pull_request(task, run))
     }
 
@@ -127,18 +146,11 @@ impl Gateway {
         if let Some(repeated) = task.repeated_step() {
             (order.action, order.name) = (action.to_string(), step.name.to_string());
             (order.attempt, order.run_id) = (repeated.attempt, Some(repeated.run.to_string()));
-            payload = rebuild::payload_of(repeated);
+            payload = job_order::payload_of(repeated);
+            order.payload = render::one_line(&payload);
             // A repeated step must not get the secrets of the deployment that waits for it.
             let found = task.workspace().and_then(|used| self.cluster.run(&used.key.run));
             holder = Some(found.ok_or_else(|| Failure::new(codes::NOT_READY, "the job's run has ended"))?);
-        }
-        if task.job.as_ref().is_some_and(|job| job.cause.is_some()) {
-            let task = task.clone();
-            let changes =
-                self.cluster.reader().inspect(move |state| rebuild::changed_outputs(state, &task)).await;
-            let changes = changes.map_err(|error| Failure::new(codes::NOT_READY, error.to_string()))?;
-            payload = rebuild::with_outputs(config, payload, &changes);
-            order.payload = render::one_line(&payload);
         }
         if task.repeated_step().is_some_and(|repeated| repeated.has_effects) {
             return Ok(None);
@@ -171,23 +183,28 @@ impl Gateway {
 
     /// Describes the folder in which the task of a step works.
     fn folder_setup(&self, task: &Task, run: &Run, definition: &Definition, step: &StepDef) -> Setup {
-        let (mut setup, cluster) = (Setup::default(), || self.cluster.replica().cluster().to_string());
+        let mut setup = Setup::default();
         self.add_related_runs(&mut setup, run, false);
-        setup.workspace = task.workspace().map(|workspace| {
-            let mut order = WorkspaceOrder::new(&*workspace.id, !workspace.must_exist);
-            order.cluster_id = cluster();
-            order.checkpoint = workspace.has_checkpoint;
-            (order.recorded, order.repeatable) =
-                task.job.as_ref().map_or((false, false), |job| (job.records_steps, job.is_repeatable));
-            (order.notice, order.effects) = (rebuild::notice(task), rebuild::effects(task));
-            order
-        });
+        setup.workspace = self.workspace_order(task);
+        if let Some(order) = setup.workspace.as_mut().filter(|order| order.sealed) {
+            order.agents = definition.has_action("agent");
+        }
         if task.workspace().map_or(task.has_setup(), |workspace| !workspace.must_exist) {
             let owner = self.cluster.run(&task.workspace().map_or(run.id, |workspace| workspace.key.run));
             let owners = std::iter::successors(owner, |run| self.cluster.run(&run.parent.as_ref()?.run));
-            setup.path_name = super::path_name::of(&cluster(), run, definition, step, owners);
+            setup.path_name = super::path_name::of(
+                &self.cluster.replica().cluster().to_string(),
+                run,
+                definition,
+                step,
+                owners,
+            );
         }
         setup
+    }
+
+    fn workspace_order(&self, task: &Task) -> Option<WorkspaceOrder> {
+        job_order::workspace(task, self.cluster.replica().cluster().to_string())
     }
 
     /// Names the runs whose files a worker with one folder per run should reuse. A retry that reuses no result

@@ -24,7 +24,7 @@ impl Gateway {
         let is_cached = matches!(step.cache.as_deref(), Some(StepCache::Hit(_)));
         let has_started =
             step.started_at.is_some_and(|at| at >= run.created_at) && step.skip.is_none() && !is_cached;
-        let input = match self.cluster.task(&id) {
+        let input = match self.cluster.task(&id).filter(|task| !task.is_seal()) {
             Some(task) => Some(task.payload.clone()),
             None if !templated => Some(config.clone()),
             None if has_started => self.recorded_input(&run, place).await?,

@@ -15,6 +15,9 @@ pub use shown::{Pipeline, Shown, digest};
 /// For how long after its end a run is offered to a host that refuses its status, or denies access.
 const REFUSED_PATIENCE: Duration = Duration::from_secs(5 * 60);
 const DENIED_PATIENCE: Duration = Duration::from_secs(7 * 24 * 3600);
+/// These failures say nothing about the commit, so the host shows an error instead of a failed test.
+const NO_VERDICT_CODES: [&str; 4] =
+    ["OUTCOME_UNKNOWN", "WORKER_UNFIT", "WORKSPACE_CHANGED", "WORKSPACE_LOST"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -106,6 +109,9 @@ fn describe(report: &RunReport) -> (Phase, String) {
         }
         RunStatus::Failed if inner_code.or(own_code) == Some("CHECKOUT_FAILED") => {
             (Phase::Failed, failed("The checkout failed"))
+        }
+        RunStatus::Failed if inner_code.or(own_code).is_some_and(|code| NO_VERDICT_CODES.contains(&code)) => {
+            (Phase::Cancelled, failed("No verdict: a worker was lost"))
         }
         RunStatus::Failed if inner_code.or(own_code) == Some("APPROVAL_REJECTED") => {
             (Phase::Failed, failed("Rejected"))

@@ -20,6 +20,12 @@ pub fn kind(event: &SchedulingEvent) -> &'static str {
             JobEvent::Lost { .. } => "workflow.workspaceLost",
             JobEvent::StepRepeated { .. } => "task.stepRepeated",
             JobEvent::AttemptWithdrawn { .. } => "task.attemptWithdrawn",
+            JobEvent::SealBegun(_) => "workflow.sealBegun",
+            JobEvent::SealAssigned { .. } => "workflow.sealAssigned",
+            JobEvent::SealEnded { .. } => "workflow.sealEnded",
+            JobEvent::SealLost { .. } => "workflow.sealLost",
+            JobEvent::ResultsShared(_) => "workflow.jobResultsShared",
+            JobEvent::Restarted { .. } => "workflow.jobRestarted",
             JobEvent::SlotReleased(_) => "workflow.jobIdle",
             JobEvent::FolderExpired(_) => "workflow.workspaceExpired",
         },
@@ -53,14 +59,30 @@ pub fn describe(event: &SchedulingEvent) -> (String, Data) {
         | SchedulingEvent::WorkspaceRemoved(key)
         | SchedulingEvent::WorkspaceMoved(key) => of_workspace(key, data),
         SchedulingEvent::Job(event) => match &**event {
-            JobEvent::Interrupted { workspace, cause } | JobEvent::Lost { workspace, cause } => {
+            JobEvent::Interrupted { workspace, cause }
+            | JobEvent::Lost { workspace, cause }
+            | JobEvent::SealLost { workspace, cause, .. } => {
                 of_workspace(workspace, data.text("reason", cause))
             }
             JobEvent::StepRepeated { task, output, .. } => {
                 of_task(*task, data.with("passed", output.is_some()))
             }
             JobEvent::AttemptWithdrawn { task, reason, .. } => of_task(*task, data.text("reason", reason)),
-            JobEvent::SlotReleased(key) | JobEvent::FolderExpired(key) => of_workspace(key, data),
+            JobEvent::SealEnded { workspace, failure, .. } => {
+                of_workspace(workspace, data.maybe("reason", failure.as_deref()))
+            }
+            JobEvent::Restarted { workspace, restart } => {
+                let steps =
+                    restart.steps.iter().map(|(run, step)| json!({"runId": run.to_string(), "step": step}));
+                of_workspace(workspace, data.with("steps", steps.collect::<Value>()))
+            }
+            JobEvent::SealAssigned { workspace, component, .. } => {
+                of_workspace(workspace, data.text("componentId", component))
+            }
+            JobEvent::SlotReleased(key)
+            | JobEvent::FolderExpired(key)
+            | JobEvent::SealBegun(key)
+            | JobEvent::ResultsShared(key) => of_workspace(key, data),
         },
     }
 }

@@ -251,7 +251,12 @@ impl Cluster {
             // either.
             let Some(run) = self.find_run(id).await?.filter(|run| run.status.is_terminal()) else { continue };
             to_delete.extend(item_row_keys(&run).map(RowToDelete::ForEach));
-            for child in self.children_of(&run).await?.into_keys() {
+            let abandoned = run.steps.iter().flat_map(|step| &step.abandoned).copied();
+            // A `foreach` that was skipped after a restart of its job has left one row of items.
+            let skipped =
+                (0..).zip(&run.steps).filter(|(_, step)| !step.abandoned.is_empty() && step.work.is_none());
+            to_delete.extend(skipped.map(|(step, _)| RowToDelete::ForEach((id, step, 0))));
+            for child in self.children_of(&run).await?.into_keys().chain(abandoned) {
                 let own = |child: &Run| child.parent.as_ref().is_some_and(|parent| parent.run == id);
                 if self.find_run(child).await?.is_some_and(|child| own(&child)) {
                     open.push(child);
@@ -291,7 +296,9 @@ fn children_in_row(run: &Run) -> BTreeMap<RunId, Role> {
 }
 
 fn has_children_or_items(run: &Run) -> bool {
-    !children_in_row(run).is_empty() || item_row_keys(run).next().is_some()
+    !children_in_row(run).is_empty()
+        || item_row_keys(run).next().is_some()
+        || run.steps.iter().any(|step| !step.abandoned.is_empty())
 }
 
 /// The keys of all rows that store `foreach` items of this run.

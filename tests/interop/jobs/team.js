@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 
 import { eventually, startCluster, temporaryFolder } from "../cluster.js";
 
@@ -38,10 +38,10 @@ class Team {
     return stdout;
   }
 
-  commit(steps, files = {}) {
-    mkdirSync(join(this.clone, ".orc"), { recursive: true });
-    const workflow = JSON.stringify({ name: "CI", triggers: { push: {} }, steps });
+  commit(steps, files = {}, fields = {}) {
+    const workflow = JSON.stringify({ name: "CI", triggers: { push: {} }, ...fields, steps });
     for (const [name, text] of Object.entries({ ".orc/ci.yaml": workflow, ...files })) {
+      mkdirSync(dirname(join(this.clone, name)), { recursive: true });
       writeFileSync(join(this.clone, name), text);
     }
     this.git("add", ".");
@@ -50,8 +50,8 @@ class Team {
   }
 
   /** Commits a workflow, and returns the id of its run. */
-  push(steps, files) {
-    return this.runOf(this.commit(steps, files));
+  push(steps, files, fields) {
+    return this.runOf(this.commit(steps, files, fields));
   }
 
   runOf(sha) {
@@ -85,6 +85,31 @@ class Team {
     const args = ["worker", "--allow=run", `--name=${name}`, `--slots=${slots}`, `--workspaces=${disk}`];
     const worker = this.cluster.start(this.t, [...args, ...variables, ...flags], { ORC_TOKEN: this.workerToken, ...env });
     return Object.assign(worker, { name, disk });
+  }
+
+  /** Keeps `size` workers running, each of which exits after one job. */
+  pool(size, options = {}) {
+    let [count, isOpen] = [0, true];
+    const workers = [];
+    const start = (place) => {
+      const worker = this.worker(`single-${count++}`, { ...options, flags: ["--one-job"] });
+      workers[place] = worker;
+      worker.child.once("exit", () => isOpen && start(place));
+    };
+    this.t.after(() => (isOpen = false));
+    for (let place = 0; place < size; place++) start(place);
+    return workers;
+  }
+
+  async approve() {
+    const approval = await eventually("it asks", async () => (await this.cluster.call("GET", "/approvals")).items[0]);
+    await this.orc("approval", "approve", approval.id);
+  }
+
+  /** The stored size of each link of a run's seals and checkpoints. */
+  async seals(runId) {
+    const { items } = await this.cluster.call("GET", `/events?run=${runId}&since=0&types=artifact.stored`);
+    return items.filter(({ data }) => data.checkpoint).map(({ data }) => data.storedBytes ?? data.bytes);
   }
 
   /** Needs root. */

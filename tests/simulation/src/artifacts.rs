@@ -71,6 +71,19 @@ pub async fn upload(harness: &Harness, order: &Value, token: Option<&str>, rng: 
     Some(json!({"id": file["id"], "sha256": file["sha256"], "bytes": file["bytes"]}))
 }
 
+/// Stores the next link of a job's folder.
+pub async fn seal(harness: &Harness, order: &Value, token: Option<&str>, rng: &mut Rng) -> Option<()> {
+    let (path, attempt) = (format!("/tasks/{}/checkpoints", order["taskId"].as_str()?), &order["token"]);
+    let find = format!("{path}/find");
+    let request = ApiRequest::new(Method::POST, &find).token(token).json(json!({"token": attempt}));
+    let found = harness.ask(request, rng).await?.body;
+    let (seq, position) = (found["chainSeq"].as_u64()?, found["folderChain"].as_array().map_or(0, Vec::len));
+    let upload = format!("{path}?name=%2Fchanges&token={attempt}&chainSeq={seq}&position={position}");
+    let reply =
+        harness.ask(ApiRequest::new(Method::POST, &upload).token(token).json(json!([attempt])), rng).await?;
+    reply.status.is_success().then_some(())
+}
+
 /// Stores links of a conversation. After each acknowledged one, the chain must have the contents that were sent.
 async fn extend_chain(harness: &Harness, order: &Value, token: Option<&str>, rng: &mut Rng) -> Option<()> {
     let (path, attempt) = (format!("/tasks/{}/checkpoints", order["taskId"].as_str()?), &order["token"]);

@@ -55,6 +55,14 @@ steps:
   - { run: write, labels: { orc.checkout: "1" } }
   - { foreach: { items: [a, b] }, run: read }
 ---
+# The job is sealed while it waits, and has no verdict if its worker is lost before that.
+name: form-sealed-job
+workspace: { name: sealed, keep: 1s }
+steps:
+  - { run: write, labels: { orc.checkout: "1" } }
+  - emit: { type: job.waits }
+  - run: read
+---
 name: form-artifacts
 steps:
   - { id: make, run: write, artifacts: { file: file } }

@@ -8,7 +8,7 @@ use crate::{Args, kinds::Kind, many};
 
 /// The bugs of `bugs.patch` and `git.patch` in `tests/mutants`, each with the faults that reveal it soonest. An
 /// empty list means any mix of faults.
-const BUGS: [(&str, &[Kind]); 26] = [
+const BUGS: [(&str, &[Kind]); 28] = [
     // Log entries are written but not synced.
     ("bug_no_fsync", &[Kind::Power, Kind::PowerAll]),
     // A vote is granted before it is synced to disk.
@@ -61,6 +61,10 @@ const BUGS: [(&str, &[Kind]); 26] = [
     ("bug_git_trusts_early_answer", &[]),
     // A landing merges a head that lacks the tip of its target.
     ("bug_git_lands_untested", &[]),
+    // A forced run deploys only what its commit has changed.
+    ("bug_git_case_rolls_back_a_part", &[]),
+    // A push deploys only what its branch has changed, although the environment has another branch.
+    ("bug_git_case_ignores_a_hotfix", &[]),
 ];
 
 /// Whether this program was built from the patched source. The patch changes the value.
@@ -83,6 +87,7 @@ pub fn run(args: &Args, seeds: u64) -> Result<()> {
         let args = &Args {
             git: bug.starts_with("bug_git_"),
             breaks: bug.starts_with("bug_breaks_"),
+            cases: bug.starts_with("bug_git_case_"),
             land: bug.starts_with("bug_git_lands_"),
             ..args.clone()
         };

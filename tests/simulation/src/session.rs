@@ -165,7 +165,7 @@ impl SessionWorker {
         let mut hello = json!({
             "type": "hello", "kind": "worker", "slots": 64, "held": self.held(),
             "capabilities": actions,
-            "labels": {"orc.setup": "1", "orc.checkout": "1", "orc.job": "1", "orc.disk": self.name},
+            "labels": {"orc.setup": "1", "orc.checkout": "1", "orc.job": "1", "orc.disk": self.name, "orc.seal": "1", "orc.checkpoint": "1"},
         });
         for ability in
             orc_api::abilities::ALL.iter().filter(|ability| self.scripts.is_some() && ability.value != "*")
@@ -202,6 +202,10 @@ impl SessionWorker {
 
     /// The output of a task is its payload, whose field `vars` also sets variables.
     async fn execute(&self, order: &Value, mut rng: Rng) -> Value {
+        if order["setup"]["workspace"]["seal"] == true {
+            let stored = artifacts::seal(&self.harness, order, self.access_token.as_deref(), &mut rng).await;
+            return stored.map_or_else(|| failure("UPLOAD_FAILED", true), |()| json!({"type": "complete"}));
+        }
         if let Some(scripts) = &self.scripts {
             return scripts(order.clone(), rng).await;
         }
@@ -215,6 +219,9 @@ impl SessionWorker {
         }
         let (setup, mut output) = (&order["setup"], order["payload"].clone());
         if let Some(id) = setup["workspace"]["id"].as_str() {
+            if setup["workspace"]["checkpoint"] == true {
+                self.workspaces.borrow_mut().insert(id.to_owned());
+            }
             if setup["workspace"]["create"] != true && !self.workspaces.borrow().contains(id) {
                 return failure("WORKSPACE_LOST", false);
             }

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use orc_domain::{
-    BlockIx, Definition, Json, Manual, Run, Step, StepDef, StepIx, StepKind, StepStatus, Text, Unreadable,
+    BlockIx, Definition, Json, Manual, Reuse, Run, RunId, Step, StepDef, StepIx, StepKind, StepStatus, Text,
+    Unreadable,
 };
 
-use super::progress::earlier_call;
+use super::progress::{Progress, earlier_call};
 use super::reuse::{Start, last_round, reached};
 use crate::Archive;
 
@@ -61,15 +62,50 @@ impl Gone {
         if self.0.is_empty() {
             return Vec::new();
         }
-        let runs = |(place, def): &(StepIx, &StepDef)| match carried.iter().find(|(at, _)| at == place) {
-            Some((_, step)) => !step.status.is_terminal() && step.manual == Some(Manual::Played),
-            None => !def.options.manual,
-        };
-        let open = (0..).zip(&definition.steps).filter(runs).map(|(_, def)| def);
-        let finally = definition.handlers.finally.into_iter().flat_map(|block| definition.block(block));
-        let needed: Workspaces = open.chain(finally).flat_map(|def| used(definition, def)).collect();
+        let needed = needed(definition, carried);
         self.0.iter().filter(|(_, gone)| !gone.is_disjoint(&needed)).map(|(place, _)| *place).collect()
     }
+}
+
+/// The live run that has taken over the workspaces of a block that continues, and the path of that block.
+pub type BlockPlace = (RunId, String);
+
+/// The reused steps of `run` whose files are in no state from which their job can continue.
+pub async fn steps_without_files(
+    archive: &dyn Archive,
+    run: &Run,
+    definition: &Definition,
+    block: Option<BlockPlace>,
+    progress: &Progress,
+) -> Result<Vec<StepIx>, Unreadable> {
+    let steps = definition.block(run.block);
+    if !has_workspaces(definition) {
+        return Ok(Vec::new());
+    }
+    let (id, is_block) = (run.id, block.is_some());
+    let (holder, path) = match block {
+        Some(place) => place,
+        None => (id, archive.inspect(move |state| state.path_of_holder(id)).await?),
+    };
+    let reuse = Reuse::new(path, is_block, steps, &progress.carried, &progress.kept);
+    let mut found = archive.inspect(move |state| state.steps_without_files(holder, &reuse)).await?;
+    if !is_block {
+        let needed = needed(definition, &progress.carried);
+        found.retain(|(_, workspace)| needed.contains(workspace));
+    }
+    let is_found = |step: &StepDef| found.iter().any(|(id, _)| *id == *step.id);
+    Ok((0..).zip(steps).filter(|(_, step)| is_found(step)).map(|(place, _)| place).collect())
+}
+
+/// The workspaces of the steps that a run executes if it reuses `carried`.
+fn needed(definition: &Definition, carried: &[(StepIx, Step)]) -> Workspaces {
+    let runs = |(place, def): &(StepIx, &StepDef)| match carried.iter().find(|(at, _)| at == place) {
+        Some((_, step)) => !step.status.is_terminal() && step.manual == Some(Manual::Played),
+        None => !def.options.manual,
+    };
+    let open = (0..).zip(&definition.steps).filter(runs).map(|(_, def)| def);
+    let finally = definition.handlers.finally.into_iter().flat_map(|block| definition.block(block));
+    open.chain(finally).flat_map(|def| used(definition, def)).collect()
 }
 
 /// Whether work with effects has completed in a step. `is_inside` says that a step around it has effects.

@@ -4,13 +4,16 @@ use std::sync::Arc;
 
 use orc_domain::{
     CHUNK_ITEMS, ChildStart, Conclusion, ContinuedBlock, ContinuedChild, CreateRun, Definition, ForEachItem,
-    Item, Job, Json, Mailbox, ReusedItems, RuleChange, Rules, Run, RunExtension, RunId, Step, StepIx,
-    StepKind, Unreadable, Work, shorten_printed,
+    Item, Job, Json, Mailbox, ReusedItems, RuleChange, Rules, Run, RunExtension, RunId, Step, StepDef,
+    StepIx, StepKind, Unreadable, Work, shorten_printed,
 };
 
 use super::{
     PlanError,
-    files::{Gone, LostArtifacts, has_completed_effects, has_workspaces, order_tolerated_failures},
+    files::{
+        BlockPlace, Gone, LostArtifacts, has_completed_effects, has_workspaces, order_tolerated_failures,
+        steps_without_files,
+    },
     reuse::{Start, carried, keeps_items, last_round, reusable_items, size_of, uncached_steps},
 };
 use crate::Archive;
@@ -98,7 +101,17 @@ impl Progress {
         archive: &dyn Archive,
         run: &Run,
         definition: &Definition,
+        start: Start,
+    ) -> Result<Progress, PlanError> {
+        Progress::inside(archive, run, definition, start, None).await
+    }
+
+    async fn inside(
+        archive: &dyn Archive,
+        run: &Run,
+        definition: &Definition,
         mut start: Start,
+        block: Option<BlockPlace>,
     ) -> Result<Progress, PlanError> {
         let steps = definition.block(run.block);
         let (gone, lost) =
@@ -111,16 +124,34 @@ impl Progress {
         let spoiled =
             (0..).zip(&run.steps).filter(|(_, step)| step.output.iter().any(|output| lost.are_in(output)));
         start.repeat(spoiled.map(|(step_index, _)| step_index).collect(), steps);
-        // A repeated step may need another workspace that is gone.
-        while start.repeat(gone.steps_to_repeat(definition, &carried(run, steps, &start)), steps) {}
-        let start = &start;
-        if has_jobs && run.parent.is_none() {
-            for place in start.anew.difference(&wanted) {
-                if has_completed_effects(archive, run, definition, *place, false).await? {
-                    return Err(PlanError::RepeatsEffects(steps[usize::from(*place)].id.clone()));
-                }
+        let mut is_checked = has_jobs && run.parent.is_none();
+        // A repeated step may need another workspace that is gone, or an earlier seal.
+        let progress = loop {
+            while start.repeat(gone.steps_to_repeat(definition, &carried(run, steps, &start)), steps) {}
+            let progress = Progress::before(archive, run, steps, &start, &lost).await?;
+            if !start
+                .repeat(steps_without_files(archive, run, definition, block.clone(), &progress).await?, steps)
+            {
+                break progress;
+            }
+            is_checked = true;
+        };
+        for place in start.anew.difference(&wanted).filter(|_| is_checked) {
+            if has_completed_effects(archive, run, definition, *place, false).await? {
+                return Err(PlanError::RepeatsEffects(steps[usize::from(*place)].id.clone()));
             }
         }
+        Ok(progress)
+    }
+
+    /// The results of `run` that `start` does not repeat.
+    async fn before(
+        archive: &dyn Archive,
+        run: &Run,
+        steps: &[StepDef],
+        start: &Start,
+        lost: &LostArtifacts,
+    ) -> Result<Progress, PlanError> {
         let mut progress = Progress { carried: carried(run, steps, start), kept: Vec::new() };
         for (step_index, step) in (0..).zip(steps) {
             let is_open =
@@ -149,9 +180,11 @@ impl Progress {
         archive: &dyn Archive,
         run: &Run,
         definition: &Definition,
+        block: Option<BlockPlace>,
     ) -> Result<Progress, PlanError> {
         let steps = definition.block(run.block);
-        let mut progress = Progress::of(archive, run, definition, Start::retry(run, steps)).await?;
+        let mut progress =
+            Progress::inside(archive, run, definition, Start::retry(run, steps), block).await?;
         let open = uncached_steps(run, steps, &progress.carried);
         progress.carried.extend(open);
         Ok(progress)
@@ -240,7 +273,7 @@ pub async fn continued_call(
     // The new child begins with the initial variables, so the steps that changed them must run again.
     let is_same = is_same && earlier.flow_for_retry().is_none();
     let Some(definition) = start.body.as_ref().filter(|_| is_same) else { return Ok(None) };
-    let Progress { carried, kept } = Progress::of_child(archive, &earlier, definition).await?;
+    let Progress { carried, kept } = Progress::of_child(archive, &earlier, definition, None).await?;
     Ok(Some(ContinuedChild { start: start.clone(), earlier: earlier.id, carried, kept }))
 }
 
@@ -265,7 +298,8 @@ pub async fn continued_block(
         return Ok(None);
     }
     let Some(definition) = archive.find_definition(earlier.definition).await? else { return Ok(None) };
-    let Progress { carried, kept } = Progress::of_child(archive, &earlier, &definition).await?;
+    let block = archive.inspect(move |state| state.place_of_block(run, step_index)).await?;
+    let Progress { carried, kept } = Progress::of_child(archive, &earlier, &definition, block).await?;
     Ok(Some(ContinuedBlock { earlier: earlier.id, carried, kept, extension: RunExtension::default() }))
 }
 

@@ -1,5 +1,7 @@
-//! Decisions about interrupted jobs, and about the attempts that rebuild them. See decision 090.
+//! Decisions about interrupted jobs, and about the attempts that rebuild a job with a record.
 
+pub(crate) mod restart;
+pub(crate) mod seal;
 pub(crate) mod slots;
 
 use alloc::{collections::BTreeSet, format, vec, vec::Vec};
@@ -10,7 +12,8 @@ use crate::{Event, Failure, JobEvent, Json, State, Task, TaskId, decide::task, s
 pub(super) fn interrupt(state: &State, task: &Task, cause: &str) -> Option<Event> {
     let row = state.workspace_of(task).filter(|row| row.checkout_job().is_some() && !row.is_lost)?;
     let workspace = row.key.clone();
-    Some(Event::from(match state.obstacle_to_rebuild(row) {
+    // A job with seals decides once its other attempts have ended.
+    Some(Event::from(match state.obstacle_to_rebuild(row).filter(|_| row.seals().is_none()) {
         None => JobEvent::Interrupted { workspace, cause: cause.into() },
         Some(obstacle) => JobEvent::Lost { workspace, cause: format!("{cause}, and {obstacle}").into() },
     }))

@@ -1,9 +1,9 @@
 //! Lets a started job go before new ones, and finish on a worker that takes no other work.
 
-use super::{interrupt, worker_fault};
+use super::{interrupt, seal, worker_fault};
 use crate::{
-    Component, ComponentId, Event, JobEvent, Resource, RuleChange, Run, Share, State, Step, StepStatus, Task,
-    Text, WakeUp,
+    Component, ComponentId, Event, Failure, JobEvent, Resource, RuleChange, Run, Share, State, Step,
+    StepStatus, Task, Text, WORKSPACE_LOST, WakeUp,
     model::{
         component::DISK_LABEL,
         job::{EXIT_LABEL, ONE_JOB},
@@ -49,10 +49,15 @@ pub(crate) fn relocate(state: &State) -> Option<Event> {
         closed.filter(|worker| worker.has_drain_expired).filter_map(|worker| worker.labels.get(DISK_LABEL));
     let mut waiting = scheduler.disks.absences.keys().chain(expired).flat_map(|disk| queued_on(state, disk));
     let task = waiting.find(|task| {
-        !(state.is_agent(task) && task.lost > 0)
-            && state.workspace_of(task).is_some_and(|row| state.can_rebuild(row))
+        task.is_seal()
+            || (!(state.is_agent(task) && task.lost > 0)
+                && state.workspace_of(task).is_some_and(|row| state.can_rebuild(row)))
     })?;
-    interrupt(state, task, &worker_fault(task, "went away"))
+    let cause = worker_fault(task, "went away");
+    match seal::ended(task, Some(&Failure::new(WORKSPACE_LOST, cause.as_str()))) {
+        Some(mut ended) => ended.pop(),
+        None => interrupt(state, task, &cause),
+    }
 }
 
 /// Whether a worker for one job must be drained, now that it has received a task.
@@ -96,7 +101,7 @@ fn first_for<'a>(
 }
 
 /// Whether the leader is evaluating a step inside the run, or the next round of a loop is due.
-fn is_between_steps(state: &State, run: &Run) -> bool {
+pub(super) fn is_between_steps(state: &State, run: &Run) -> bool {
     let is_next = |step: &Step| {
         let next_round = step.block_progress().and_then(|block| block.next_at);
         step.status == StepStatus::Evaluating || next_round.is_some_and(|at| at <= state.meta.now)

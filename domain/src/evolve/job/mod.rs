@@ -1,13 +1,15 @@
 //! Keeps the record of a job, and tells each of its tasks whether it works, waits or repeats an earlier step.
 
+pub(super) mod restart;
 pub(super) mod retry;
+pub(super) mod seal;
 
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::{
-    Event, FlowEvent, JobEvent, JobRecord, JobStep, JobTurn, Json, Role, State, StepFiles, StepOutcome, Task,
-    TaskId, TaskStatus, Text, Timestamp, WorkspaceKey,
+    Event, FlowEvent, JobEvent, JobRecord, JobStep, JobTurn, Json, Role, RunId, State, StepFiles,
+    StepOutcome, Task, TaskId, TaskStatus, Text, Timestamp, WorkspaceKey,
     decide::job::shortened,
     evolve::{scheduling::refuse, workspace},
 };
@@ -27,6 +29,7 @@ enum Ending<'a> {
 
 /// Runs while the task of an ending attempt is still assigned.
 pub(super) fn before(state: &mut State, event: &Event) {
+    seal::note_spent_work(state, event);
     let (id, ending) = match event {
         Event::StepEnded { run, step, outcome: StepOutcome::Completed(output) }
         | Event::StepReturned { run, step, output } => (TaskId::Step(*run, *step), Ending::Completed(output)),
@@ -40,10 +43,16 @@ pub(super) fn before(state: &mut State, event: &Event) {
             (*task, Ending::Failed { is_last: retry_at.is_none() })
         }
         Event::AttemptFailed { task, .. } => (*task, Ending::Other),
-        Event::RunEnded { run, status, .. } => return workspace::keep_records(state, *run, *status),
+        Event::RunEnded { run, status, .. } => {
+            seal::run_ended(state, *run);
+            return workspace::keep_records(state, *run, *status);
+        }
         _ => return,
     };
-    if let Some(task) = state.tasks.share(&id).filter(|task| task.job.is_some() && task.assignment.is_some())
+    if let Some(task) = state
+        .tasks
+        .share(&id)
+        .filter(|task| task.job.is_some() && task.assignment.is_some() && !task.is_seal())
     {
         attempt_ended(state, &task, ending);
     }
@@ -53,10 +62,13 @@ pub(super) fn before(state: &mut State, event: &Event) {
 pub(super) fn assigned(state: &mut State, task: &Task) {
     let Some(row) = state.workspace_of(task).filter(|row| row.job.is_some()) else { return };
     let is_pure = task.repeated_step().is_some() || state.is_repeatable(task);
-    let is_repeatable = is_pure && state.can_rebuild(row);
+    let (is_repeatable, has_seals) = (is_pure && state.can_rebuild(row), row.seals().is_some());
+    if has_seals {
+        seal::assigned(state, task);
+    }
     state.change_task(&task.id, |task| {
         let job = task.job.get_or_insert_default();
-        (job.is_repeatable, job.stores_files) = (is_repeatable, job.records_steps && !is_pure);
+        (job.is_repeatable, job.stores_files) = (is_repeatable, job.records_steps && !is_pure && !has_seals);
     });
     change(state, task, |job| job.reserved_on = None);
     if task.repeated_step().is_some() {
@@ -73,6 +85,9 @@ fn attempt_ended(state: &mut State, task: &Task, ending: Ending<'_>) {
     }
     if task.repeated_step().is_some() {
         return change(state, task, |job| job.is_interrupted = true);
+    }
+    if state.job_of(task).is_some_and(|job| job.seals.is_some()) {
+        return seal::attempt_ended(state, task, ending);
     }
     let output = if let Ending::Completed(output) = ending { Some(output) } else { None };
     note_files(state, task, output.is_some());
@@ -155,13 +170,20 @@ fn credit_time(state: &mut State, task: &Task) {
 }
 
 fn move_deadlines(state: &mut State, task: &Task, later: Duration, earlier: Duration) {
-    let postpone = |deadline: &mut Option<Timestamp>| {
-        *deadline = deadline.map(|at| Timestamp(0) + (at + later).since(Timestamp(0) + earlier))
-    };
     state.change_task(&task.id, |task| {
         task.total_timeout = task.total_timeout.map(|limit| (limit + later).saturating_sub(earlier))
     });
-    for (id, parent) in Vec::from_iter(state.runs_around(task).map(|run| (run.id, run.parent.clone()))) {
+    if let Some((run, _)) = task.id.step() {
+        move_deadlines_around(state, run, later, earlier);
+    }
+}
+
+fn move_deadlines_around(state: &mut State, run: RunId, later: Duration, earlier: Duration) {
+    let postpone = |deadline: &mut Option<Timestamp>| {
+        *deadline = deadline.map(|at| Timestamp(0) + (at + later).since(Timestamp(0) + earlier))
+    };
+    let around = state.runs.get(&run).into_iter().flat_map(|run| state.with_ancestors(run));
+    for (id, parent) in Vec::from_iter(around.map(|run| (run.id, run.parent.clone()))) {
         state.change_run(id, |run| postpone(&mut run.deadline));
         if let Some(parent) = parent
             && let Role::Step(place) | Role::Item { step: place, .. } | Role::Round { step: place, .. } =
@@ -196,8 +218,23 @@ pub(super) fn checkpoint_stored(state: &mut State, key: &WorkspaceKey) {
 }
 
 pub(super) fn changed(state: &mut State, event: &JobEvent) {
+    let has_seals = |key| state.workspaces.get(key).is_some_and(|row| row.seals().is_some());
     match event {
         JobEvent::Interrupted { workspace, cause } => interrupt(state, workspace, cause),
+        JobEvent::SealBegun(key) => seal::begun(state, key),
+        JobEvent::SealAssigned { workspace, task, component, token, deadline } => {
+            state.change_job(workspace, |job| job.reserved_on = None);
+            super::task::assigned(state, task, component, *token, *deadline);
+        }
+        JobEvent::SealEnded { workspace, task, failure } => {
+            seal::ended(state, workspace, task, failure.as_ref())
+        }
+        JobEvent::SealLost { workspace, cause, is_final } => {
+            restart::seal_lost(state, workspace, cause, *is_final)
+        }
+        JobEvent::ResultsShared(key) => state.change_seals(key, |seals| seals.is_fixed = true),
+        JobEvent::Restarted { workspace, restart } => restart::restarted(state, workspace, restart),
+        JobEvent::Lost { workspace, cause } if has_seals(workspace) => restart::lost(state, workspace, cause),
         JobEvent::Lost { workspace, cause } => {
             state.change_workspace(workspace, |row| row.is_lost = true);
             interrupt(state, workspace, cause);
@@ -225,12 +262,22 @@ pub(super) fn changed(state: &mut State, event: &JobEvent) {
             });
             requeue(state, &task, Some(*retry_at));
         }
-        JobEvent::SlotReleased(key) => state.change_job(key, |job| job.reserved_on = None),
+        JobEvent::SlotReleased(key) => {
+            let is_decided = state.workspaces.get(key).is_some_and(|row| state.place_for_seal(row).is_some());
+            state.change_job(key, |job| {
+                job.reserved_on = None;
+                job.seals.iter_mut().for_each(|seals| seals.is_due &= !is_decided);
+            });
+        }
         JobEvent::FolderExpired(key) => {
+            let has_seals = has_seals(key);
             let until = state.meta.now + JobRecord::KEEP_WITHOUT_FOLDER;
             state.change_workspace(key, |row| row.expires_at = Some(until));
             state.change_job(key, |job| job.outlives_folder = false);
-            interrupt(state, key, "its folder had expired");
+            match has_seals {
+                true => restart::folder_expired(state, key),
+                false => interrupt(state, key, "its folder had expired"),
+            }
         }
     }
 }
@@ -254,8 +301,12 @@ fn requeue(state: &mut State, task: &Task, retry_at: Option<Timestamp>) {
 /// Follows every event that has changed an interrupted job or one of its tasks.
 pub(super) fn settle(state: &mut State) {
     while let Some(key) = state.indexes.scheduler.jobs.unsettled.first().cloned() {
-        restart_if_idle(state, &key);
-        deal_turns(state, &key);
+        if state.workspaces.get(&key).is_some_and(|row| row.seals().is_some()) {
+            seal::deal_turns(state, &key);
+        } else {
+            restart_if_idle(state, &key);
+            deal_turns(state, &key);
+        }
         state.indexes.scheduler.jobs.unsettled.remove(&key);
     }
 }
@@ -275,6 +326,10 @@ fn restart_if_idle(state: &mut State, key: &WorkspaceKey) {
         (job.is_interrupted, job.has_leftovers) = (false, false);
         job.checkpointed.retain(|_, files| *files != StepFiles::InFolder);
     });
+    move_to_new_folder(state, key);
+}
+
+fn move_to_new_folder(state: &mut State, key: &WorkspaceKey) {
     state.change_workspace(key, |row| row.has_files = false);
     workspace::moved(state, key);
     let started_at = state.runs.get(&key.run).and_then(|run| run.started_at).unwrap_or(state.meta.now);

@@ -1,15 +1,20 @@
 //! Passes the record of a job to a new run. Only the steps whose results that run reuses stay in it.
 
-use alloc::{collections::BTreeSet, format, string::String, vec::Vec};
+use alloc::vec::Vec;
 use core::mem::take;
 
 use super::interrupt;
-use crate::{CreateRun, JobRecord, State, StepFiles, WorkspaceKey, evolve::checkpoint};
+use crate::{
+    CreateRun, JobRecord, Reuse, State, StepFiles, WorkspaceKey, evolve::checkpoint, model::seal::Fate,
+};
 
 /// The folder stays only if it holds nothing but the files of reused steps.
 pub(crate) fn taken_over(state: &mut State, key: &WorkspaceKey, create: &CreateRun) {
-    let Some(row) = state.workspaces.get(key).filter(|row| state.can_rebuild(row)) else { return };
-    let Some((job, reuse)) = row.checkout_job().zip(Reuse::of(state, create)) else { return };
+    let Some(row) = state.workspaces.get(key).filter(|row| row.seals().is_none() && state.can_rebuild(row))
+    else {
+        return;
+    };
+    let Some((job, reuse)) = row.checkout_job().zip(reuse_of(state, create)) else { return };
     let is_spoiled = job.has_leftovers || job.steps.iter().any(|step| reuse.fate(&step.path) != Fate::Reused);
     state.change_job(key, |job| job.checkpointed_inherited.append(&mut job.checkpointed));
     if is_spoiled {
@@ -25,10 +30,14 @@ pub(crate) fn taken_over(state: &mut State, key: &WorkspaceKey, create: &CreateR
 pub(crate) fn run_created(state: &mut State, create: &CreateRun) {
     let runs = state.runs.get(&create.id).into_iter().flat_map(|run| state.runs_within_workflow(run));
     let rows = runs.flat_map(|run| state.workspace_rows(run.id));
+    let sealed = Vec::from_iter(rows.filter(|row| row.seals().is_some()).map(|row| row.key.clone()));
+    sealed.iter().for_each(|key| super::restart::resumed(state, key, create));
+    let runs = state.runs.get(&create.id).into_iter().flat_map(|run| state.runs_within_workflow(run));
+    let rows = runs.flat_map(|run| state.workspace_rows(run.id));
     let is_undecided = |job: &JobRecord| !job.inherited.is_empty() || !job.checkpointed_inherited.is_empty();
     let undecided = rows.filter(|row| row.job.as_deref().is_some_and(is_undecided));
     for key in Vec::from_iter(undecided.map(|row| row.key.clone())) {
-        let Some(reuse) = Reuse::of(state, create) else { return };
+        let Some(reuse) = reuse_of(state, create) else { return };
         state.change_job(&key, |job| {
             for mut step in take(&mut job.inherited) {
                 if step.block == create.block {
@@ -37,7 +46,7 @@ pub(crate) fn run_created(state: &mut State, create: &CreateRun) {
                 match reuse.fate(&step.path) {
                     Fate::Reused => job.steps.push(step),
                     Fate::Undecided => job.inherited.push(step),
-                    Fate::Dropped => {}
+                    Fate::Dropped | Fate::Split | Fate::Current => {}
                 }
             }
         });
@@ -58,7 +67,7 @@ fn sort_checkpointed(job: &mut JobRecord, reuse: &Reuse) -> bool {
         match reuse.fate(&path) {
             Fate::Reused => _ = job.checkpointed.insert(path, files),
             Fate::Undecided => _ = job.checkpointed_inherited.insert(path, files),
-            Fate::Dropped => {
+            Fate::Dropped | Fate::Split | Fate::Current => {
                 is_stale |=
                     matches!(files, StepFiles::InRecord | StepFiles::InCheckpoint) && !reuse.is_in_loop(&path)
             }
@@ -87,53 +96,8 @@ fn discard_checkpoint(state: &mut State, key: &WorkspaceKey) {
     interrupt(state, key, "the run was retried");
 }
 
-#[derive(PartialEq)]
-enum Fate {
-    Reused,
-    Undecided,
-    Dropped,
-}
-
-/// What a new run takes from the earlier one.
-struct Reuse {
-    path: String,
-    /// The ids of steps, and items such as `test[2]`.
-    reused: BTreeSet<String>,
-    /// The ids of the blocks that may continue their earlier child run.
-    continued: Vec<String>,
-    loops: Vec<String>,
-}
-
-impl Reuse {
-    fn of(state: &State, create: &CreateRun) -> Option<Reuse> {
-        let run = state.runs.get(&create.id)?;
-        let id = |place| String::from(state.id_of_step(run, place));
-        let steps =
-            create.carried.iter().filter(|(_, step)| step.status.is_terminal()).map(|(place, _)| id(*place));
-        let items = (create.kept.iter())
-            .flat_map(|kept| kept.items.iter().map(move |(index, ..)| format!("{}[{index}]", id(kept.step))));
-        let continued =
-            create.kept.iter().filter(|kept| kept.items.is_empty()).map(|kept| id(kept.step)).collect();
-        let all = state.definitions.get(&run.definition)?.block(run.block).iter();
-        let loops = all.filter(|step| step.as_block().is_some_and(|block| block.repeat.is_some()));
-        let loops = loops.map(|step| String::from(&*step.id)).collect();
-        Some(Reuse { path: state.path_of_run(run), reused: steps.chain(items).collect(), continued, loops })
-    }
-
-    fn is_in_loop(&self, path: &str) -> bool {
-        let id = path.strip_prefix(&self.path).and_then(|inside| inside.split('/').next());
-        self.loops.iter().any(|own| Some(own.as_str()) == id)
-    }
-
-    fn fate(&self, path: &str) -> Fate {
-        let Some(inside) = path.strip_prefix(&self.path) else { return Fate::Undecided };
-        let [item, id] = [&['/'][..], &['/', '[']].map(|ends| inside.split(ends).next().unwrap_or(inside));
-        if self.reused.contains(item) || self.reused.contains(id) {
-            Fate::Reused
-        } else if self.continued.iter().any(|block| block == id) {
-            Fate::Undecided
-        } else {
-            Fate::Dropped
-        }
-    }
+fn reuse_of(state: &State, create: &CreateRun) -> Option<Reuse> {
+    let run = state.runs.get(&create.id)?;
+    let steps = state.definitions.get(&run.definition)?.block(run.block);
+    Some(Reuse::new(state.path_of_run(run), false, steps, &create.carried, &create.kept))
 }

@@ -502,7 +502,7 @@ impl Indexes {
     }
 
     /// The live children of a run.
-    pub(crate) fn children(&self, run: &RunId) -> impl Iterator<Item = RunId> + '_ {
+    pub(crate) fn children(&self, run: &RunId) -> impl Iterator<Item = RunId> + use<'_> {
         self.children.get(run).into_iter().flatten().copied()
     }
 

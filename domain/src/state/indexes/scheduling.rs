@@ -62,6 +62,10 @@ pub(crate) struct Jobs {
     pub closed_workers: BTreeSet<ComponentId>,
     /// The interrupted jobs whose tasks have just changed. The set is empty between events.
     pub unsettled: BTreeSet<WorkspaceKey>,
+    /// The jobs with seals that start again once their attempts have ended.
+    pub interrupted: BTreeSet<WorkspaceKey>,
+    /// The jobs that may need a seal as soon as they wait.
+    pub seals_due: BTreeSet<WorkspaceKey>,
 }
 
 /// A queue. Its head has only tasks that their own rate limits allow to start.
@@ -172,6 +176,10 @@ impl Indexes {
             self.relist(workers.and_then(|workers| workers.get(worker)), |indexes| {
                 set_entry(&mut indexes.scheduler.jobs.reservations, worker, key, is_in);
             });
+        }
+        if let Some((job, seals)) = workspace.job.as_ref().zip(workspace.seals()) {
+            set_member(&mut self.scheduler.jobs.interrupted, job.is_interrupted.then(|| key.clone()), is_in);
+            set_member(&mut self.scheduler.jobs.seals_due, seals.is_due.then(|| key.clone()), is_in);
         }
         let due = expires_at.map(|at| (at, Due::Workspace(key.clone().into())));
         set_member(&mut self.due, due, is_in);

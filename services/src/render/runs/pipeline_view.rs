@@ -25,7 +25,7 @@ pub fn of(shown: &RunDetails<'_>, definition: &Definition) -> PipelineView {
         add_flow(&mut details, def, step, latest.and_then(|(child, _)| child.round()));
         details.playable = is_playable(run, step);
         if let StepKind::Task { config, .. } = &def.kind {
-            let task = (shown.task)(TaskId::Step(run.id, place));
+            let task = (shown.task)(TaskId::Step(run.id, place)).filter(|task| !task.is_seal());
             add_scheduling(&mut details, def, task.as_deref());
             if def.options.has_setup {
                 add_setup(&mut details, task.as_ref().map_or(config, |task| &task.payload), step);

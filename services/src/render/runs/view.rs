@@ -80,7 +80,12 @@ impl RunDetails<'_> {
         for ((place, def), step) in (0..).zip(defs).zip(&self.run.steps) {
             let task =
                 (step.status == StepStatus::Running).then(|| (self.task)(TaskId::Step(self.run.id, place)));
-            if let Some(assignment) = task.flatten().as_ref().and_then(|task| task.assignment.as_ref()) {
+            if let Some(assignment) = task
+                .flatten()
+                .filter(|task| !task.is_seal())
+                .as_ref()
+                .and_then(|task| task.assignment.as_ref())
+            {
                 starts.insert(def.id.to_string(), time(assignment.assigned_at));
             }
             if let Some((_, child)) = self.blocks.get(&place) {
@@ -112,7 +117,10 @@ impl RunDetails<'_> {
             .definition
             .and_then(|definition| definition.block(self.run.block).get(usize::from(step_index)));
         let at_work = step.status == StepStatus::Running;
-        let task = at_work.then(|| (self.task)(TaskId::Step(self.run.id, step_index))).flatten();
+        let task = at_work
+            .then(|| (self.task)(TaskId::Step(self.run.id, step_index)))
+            .flatten()
+            .filter(|task| !task.is_seal());
         let context = self.wait_context.zip(self.definition);
         let (id, name, kind) = names(def, step_index);
         let status = self.step_status(def, step_index, task.as_deref());

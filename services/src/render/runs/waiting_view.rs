@@ -63,9 +63,13 @@ impl WaitContext {
                 let on = task.id.step().map(|(run, _)| run.to_string()).into_iter().collect();
                 Some(WaitingFor { on, ..reason("pause", "its run is paused") })
             }
-            TaskStatus::Queued if task.awaits_rebuild() => {
-                Some(reason("workspace", "its job starts again, and first repeats its earlier steps"))
-            }
+            TaskStatus::Queued if task.awaits_rebuild() => Some(reason(
+                "workspace",
+                match task.job.as_ref().is_some_and(|job| job.has_seals) {
+                    true => "its job stores a seal, or starts again once its other attempts have ended",
+                    false => "its job starts again, and first repeats its earlier steps",
+                },
+            )),
             TaskStatus::Queued => Some(self.of_queued(task)),
             TaskStatus::Retrying => {
                 let until = task.retry_at.map(time);

@@ -85,6 +85,11 @@ impl Attempts {
         if let Some(settings) = fields.settings(kind) {
             self.running_max = settings.max_concurrent_tasks;
         }
+        for id in fields.restarted(kind).iter().filter_map(EventData::task) {
+            if let Some(task) = self.tasks.get_mut(&id).filter(|task| task.running.is_none()) {
+                *task = Task { begun: task.begun, started: task.started, lost: task.lost, ..Task::default() };
+            }
+        }
         let Some(id) = fields.task() else { return };
         match kind {
             "task.created" => self.created(&id, fields, cursor),

@@ -36,6 +36,7 @@ pub(crate) struct EventData {
     pub(crate) config: Option<Box<RawValue>>,
     /// The rules version that takes effect with this event.
     pub(crate) rules: Option<u64>,
+    steps: Option<Box<RawValue>>,
 }
 
 #[derive(Deserialize)]
@@ -63,6 +64,12 @@ impl EventData {
     pub(crate) fn settings(&self, kind: &str) -> Option<Settings> {
         let config = self.config.as_ref().filter(|_| kind == "cluster.configured")?;
         serde_json::from_str(config.get()).ok()
+    }
+
+    /// The steps that a job executes again.
+    pub(crate) fn restarted(&self, kind: &str) -> Vec<EventData> {
+        let steps = self.steps.as_ref().filter(|_| kind == "workflow.jobRestarted");
+        steps.and_then(|steps| serde_json::from_str(steps.get()).ok()).unwrap_or_default()
     }
 
     /// The run id and the index of the step within that run.

@@ -1,5 +1,6 @@
 //! Checks runs and their steps. Each is created once, ends once, and never changes after it has ended (P7). A
-//! step starts only after its dependencies (P9). A condition is decided only once (P16).
+//! step starts only after its dependencies (P9). A condition is decided only once (P16). A restart of its job
+//! begins the life of a step anew.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -73,6 +74,9 @@ impl Runs {
             self.active_max = settings.max_concurrent_workflows;
         }
         self.paused_runs_are_exempt |= kind == "cluster.rulesRaised" && fields.rules > Some(0);
+        for (run, step) in fields.restarted(kind).iter().filter_map(EventData::step) {
+            self.runs.get_mut(run).map(|run| run.steps.remove(&step));
+        }
         let Some(id) = fields.run_id.as_deref() else { return };
         // These events refer to a run without changing it. A workspace outlives its run.
         if ["schedule.", "error", "workflow.workspace"].iter().any(|prefix| kind.starts_with(prefix)) {

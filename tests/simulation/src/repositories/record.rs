@@ -43,6 +43,8 @@ pub struct Execution {
     pub commit: Id,
     pub reference: String,
     pub deploys: bool,
+    /// The part of the commit that a deployment installs, if it is not the whole.
+    pub part: Option<String>,
     /// The history and the name of each secret that the worker has received.
     pub secrets: Vec<(usize, String)>,
     /// The name of the worker, if an environment has reserved it.

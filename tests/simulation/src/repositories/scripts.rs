@@ -63,6 +63,7 @@ async fn execute(
         commit,
         reference,
         deploys,
+        part: variable("PART").map(str::to_owned),
         secrets,
         reserved_worker,
         identity_token: None,

@@ -5,6 +5,7 @@
 //! otherwise, and the seed chooses only its latencies and the size of the cluster. Waits cost no real time.
 
 mod lag;
+mod parts;
 mod site;
 
 use std::{rc::Rc, sync::Arc};
@@ -30,6 +31,8 @@ const CASES: &[Case] = cases![
     lag::a_server_that_lags_does_not_withdraw_the_deployment_of_a_polled_commit,
     lag::a_server_that_lacks_a_new_issue_does_not_cancel_the_run_that_a_hook_started,
     lag::a_server_that_lacks_a_new_issue_does_not_cancel_the_run_that_a_poll_started,
+    parts::a_rollback_restores_the_parts_that_its_commit_has_not_changed,
+    parts::the_merge_of_a_hotfix_restores_the_parts_that_the_hotfix_took_back,
 ];
 /// The number of repositories.
 pub const COUNT: usize = 2 * CASES.len();

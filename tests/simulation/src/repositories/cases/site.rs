@@ -23,13 +23,14 @@ const PATIENCE: Duration = Duration::from_secs(120);
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 
 pub struct Site {
+    world: Rc<World>,
     team: Team,
     history: usize,
 }
 
 impl Site {
     pub fn new(world: &Rc<World>, history: usize, rng: Rng) -> Site {
-        Site { team: world.add(history, true, rng), history }
+        Site { world: world.clone(), team: world.add(history, true, rng), history }
     }
 
     /// Connects the repository with these files on `main`, and waits for the status of [`File::Ci`].
@@ -121,6 +122,21 @@ impl Site {
     /// The statuses of the runs that have this value in a field of their `git`.
     pub async fn statuses_of_runs_with(&mut self, field: &str, value: &str) -> Result<Vec<String>> {
         Ok(texts(self.runs().await?.iter().filter(|run| run["git"][field] == value), "status"))
+    }
+
+    /// Starts the first run of a commit again, with consent to any deployment.
+    pub async fn force(&mut self, commit: Id) -> Result<()> {
+        let (sha, runs) = (sha(self.history, commit), self.runs().await?);
+        let first = runs.iter().rfind(|run| run["git"]["sha"] == sha).and_then(|run| run["id"].as_str());
+        let path = format!("/runs/{}/rerun?force=true", first.context("the commit has no run")?);
+        self.team.require(Method::POST, &path, json!({})).await.map(drop)
+    }
+
+    /// The content of a file in the commit from which it was last deployed.
+    pub fn deployed(&self, part: &str) -> Option<String> {
+        let records = self.world.records.borrow();
+        let last = records[self.history].executions.iter().rfind(|one| one.part.as_deref() == Some(part))?;
+        self.host(|repository| repository.commits.0[last.commit].files.get(part).cloned())
     }
 
     async fn runs(&mut self) -> Result<Vec<Value>> {

@@ -1,0 +1,213 @@
+//! The parts of a job's seal that lie outside its folder: its homes, its temporary folders, and the tools into which its
+//! steps have installed packages. In the stream of a link, the omitted caches come first, and then one archive for each.
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Read, Seek, Write};
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::StoredFolder;
+use super::archive::{check_size, open_root, read_number, remove};
+use super::caches::{self, CachedFiles, OmittedCache};
+use crate::files::{Listing, open_inside, unpack_without};
+use crate::job::{restore_temp_folder, temp_folder_of, temp_path_of};
+use crate::toolchains::{COPIES, SANDBOXED, changed_copies, installed};
+
+/// The private file that marks the workspace of a job with seals.
+pub(crate) const MARK: &str = "sealed";
+/// The private files that mark a restored cache begin with this.
+const CACHE_MARK: &str = "cache-";
+const CACHE_MARK_DIGITS: usize = 64;
+
+/// A folder of a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum Area {
+    Work,
+    /// The home of unconfined steps, with `--job-homes`.
+    Home,
+    Temp,
+    Tools,
+    ConfinedHome,
+    ConfinedTemp,
+    ConfinedTools,
+}
+
+impl Area {
+    const OUTSIDE: [Area; 6] =
+        [Area::Home, Area::Temp, Area::Tools, Area::ConfinedHome, Area::ConfinedTemp, Area::ConfinedTools];
+
+    pub(super) fn path(self, folder: &StoredFolder) -> Option<PathBuf> {
+        Some(match self {
+            Area::Work => folder.root.clone(),
+            Area::Home => folder.root.with_file_name("home"),
+            Area::Temp => temp_folder_of(&folder.private)?,
+            Area::Tools => folder.root.with_file_name(COPIES),
+            Area::ConfinedHome => folder.private.join("confined/home"),
+            Area::ConfinedTemp => folder.private.join("confined/tmp"),
+            Area::ConfinedTools => folder.private.join(SANDBOXED).join(COPIES),
+        })
+    }
+
+    /// A step may have replaced the folder with a link.
+    fn open(self, folder: &StoredFolder, create: bool) -> io::Result<File> {
+        let path = self.path(folder).ok_or(io::ErrorKind::NotFound)?;
+        let (parent, name) = crate::files::folder_and_name(&path)?;
+        if create {
+            fs::create_dir_all(parent)?;
+        }
+        open_inside(parent, Path::new(name), create)
+    }
+}
+
+/// The head of a job's parts.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct JobHead {
+    pub(super) root: PathBuf,
+    /// Only a job with unconfined steps has a `TMPDIR`, and has seen its paths.
+    pub(super) temp: Option<PathBuf>,
+    /// The copies of tools that no step has changed.
+    pub(super) tools: Vec<(Area, String)>,
+    cache_count: usize,
+    areas: Vec<Area>,
+    cache_marks: Vec<String>,
+}
+
+/// A job's parts, listed for a link.
+pub(super) struct ListedJob {
+    pub(super) head: JobHead,
+    caches: Vec<OmittedCache>,
+    listings: Vec<Listing>,
+}
+
+impl ListedJob {
+    /// `cached` has seen the entries of the job's folder.
+    pub(super) fn of(
+        folder: &StoredFolder,
+        mut cached: CachedFiles,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> io::Result<Self> {
+        let (mut areas, mut listings, mut tools) = (Vec::new(), Vec::new(), Vec::new());
+        for area in Area::OUTSIDE {
+            let root = match area.open(folder, false) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                root => root?,
+            };
+            let patterns =
+                match area.path(folder).filter(|_| matches!(area, Area::Tools | Area::ConfinedTools)) {
+                    Some(copies) => {
+                        let changed = changed_copies(&copies, std::time::UNIX_EPOCH, is_cancelled)?;
+                        tools.extend(
+                            installed(&copies)
+                                .into_iter()
+                                .filter(|name| !changed.contains(name))
+                                .map(|name| (area, name)),
+                        );
+                        changed
+                    }
+                    None => vec!["*".to_owned()],
+                };
+            if !patterns.is_empty() {
+                let patterns = Vec::from_iter(patterns.iter().map(String::as_str));
+                let is_own = |path: &Path, entry: &_| !cached.take(area, path, entry);
+                listings.push(Listing::filtered(root, &patterns, is_cancelled, is_own)?);
+                areas.push(area);
+            }
+        }
+        let names =
+            fs::read_dir(&folder.private)?.flatten().filter_map(|entry| entry.file_name().into_string().ok());
+        let mut cache_marks = Vec::from_iter(names.filter(|name| is_cache_mark(name)));
+        cache_marks.sort_unstable();
+        let (caches, temp) = (cached.omitted(), temp_path_of(&folder.private));
+        let head =
+            JobHead { root: folder.root.clone(), temp, tools, cache_count: caches.len(), areas, cache_marks };
+        Ok(Self { head, caches, listings })
+    }
+
+    /// `folder_bytes` is the size of the files that the seal stores of the job's folder.
+    pub(super) fn write(
+        &self,
+        folder: &StoredFolder,
+        folder_bytes: u64,
+        output: &mut impl Write,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> io::Result<()> {
+        let bytes = self.listings.iter().map(Listing::bytes).fold(folder_bytes, u64::saturating_add);
+        check_size("job", bytes, folder.bytes_max)?;
+        self.caches.iter().try_for_each(|cache| cache.write(output))?;
+        for listing in &self.listings {
+            let mut archive = tempfile::tempfile_in(&folder.private)?;
+            listing.pack(BufWriter::new(&archive), is_cancelled)?;
+            output.write_all(&archive.stream_position()?.to_be_bytes())?;
+            archive.rewind()?;
+            io::copy(&mut archive, output)?;
+        }
+        Ok(())
+    }
+}
+
+/// A job's parts in a link, of which the archives have not been read yet.
+pub(super) struct StoredJob {
+    pub(super) head: JobHead,
+    pub(super) caches: Vec<OmittedCache>,
+}
+
+impl StoredJob {
+    pub(super) fn read(head: JobHead, input: &mut impl Read) -> io::Result<Self> {
+        let caches = (0..head.cache_count).map(|_| OmittedCache::read(input)).collect::<io::Result<_>>()?;
+        Ok(Self { head, caches })
+    }
+
+    pub(super) fn skip_areas(&self, input: &mut impl Read) -> io::Result<()> {
+        for _ in &self.head.areas {
+            let bytes = read_number(input)?;
+            io::copy(&mut input.take(bytes), &mut io::sink())?;
+        }
+        Ok(())
+    }
+
+    /// Replaces the job's folders outside its workspace. `archives` has the file of each cache.
+    pub(super) fn unpack_areas(
+        &self,
+        folder: &StoredFolder,
+        archives: &[File],
+        input: &mut impl Read,
+    ) -> io::Result<()> {
+        remove(&folder.private.join(caches::NOTES))?;
+        self.head.temp.iter().try_for_each(|path| restore_temp_folder(&folder.private, path))?;
+        for area in &self.head.areas {
+            area.path(folder)
+                .filter(|_| !matches!(area, Area::Temp | Area::Tools | Area::ConfinedTools))
+                .iter()
+                .try_for_each(|path| remove(path))?;
+            let root = area.open(folder, true)?;
+            self.put_back_caches(*area, folder, archives)?;
+            let bytes = read_number(input)?;
+            let mut archive = input.take(bytes);
+            unpack_without(&mut archive, root, &|_| false)?;
+            io::copy(&mut archive, &mut io::sink())?;
+        }
+        let mut marks = self.head.cache_marks.iter().filter(|name| is_cache_mark(name));
+        marks.try_for_each(|name| File::create(folder.private.join(name)).map(drop))
+    }
+
+    pub(super) fn put_back_caches(
+        &self,
+        area: Area,
+        folder: &StoredFolder,
+        archives: &[File],
+    ) -> io::Result<()> {
+        for (cache, archive) in
+            self.caches.iter().zip(archives).filter(|(cache, _)| cache.origin.area == area)
+        {
+            let root = if area == Area::Work { open_root(folder) } else { area.open(folder, false) };
+            cache.put_back(archive.try_clone()?, root?, folder)?;
+        }
+        Ok(())
+    }
+}
+
+fn is_cache_mark(name: &str) -> bool {
+    let digits = name.strip_prefix(CACHE_MARK).unwrap_or_default();
+    digits.len() == CACHE_MARK_DIGITS && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
