@@ -67,11 +67,11 @@ CHANGE: Steps = [
     {"id": "ok", "approval": {"prompt": "merge?", "subject": "${{ steps.code.outputs.change }}"}},
     {"id": "read", "run": "grep Edit notes"},
 ]
-# The label stands for a checkout. The test runs the last step on another disk, so the job must repeat the first.
+# The label stands for a checkout. The test runs the last step on another disk, so it needs the job's seal.
 JOB: Steps = [
-    {"id": "build", "run": "mkdir built", "labels": {"orc.checkout": "1"}},
+    {"id": "build", "run": f"{GIT_INIT} && touch built", "labels": {"orc.checkout": "1"}},
     {"id": "ok", "approval": {"prompt": "publish?"}},
-    {"id": "publish", "run": "rmdir built", "effects": True, "retry": {"maxLost": 1}},
+    {"id": "publish", "run": "rm built", "effects": True, "retry": {"maxLost": 1}},
 ]
 BUDGET = {"run": "${{ 1 }}", "workflow": 10, "per": "30d", "onExceeded": "ask"}
 HOOK = "/hooks/ticket/closed"
@@ -115,7 +115,7 @@ def main(folder: Path) -> None:
         ended = [*finish_work(), cancel_by_hook()]
         started = {"change": start("change", CHANGE, workspace=True), "question": park_at_budget()}
         started["batch"], absent = signal_by_key(), leave_deployment()
-        started["job"] = start("job", JOB, workspace=True)
+        started["sealed job"] = start("job", JOB, workspace=True)
         await_approval("job")
         approval = await_approval("change")
         processes.stop(["worker"], within=60)

@@ -135,7 +135,7 @@ impl Node {
         let _worker = Process::run(&self.folder, "worker", &mut worker)?;
         let (_, approvals) = self.call(Method::GET, "/approvals").await?;
         // Data before format 6 has only the first of these runs.
-        let asking = ["approval", "deployment", "question", "subject", "job"];
+        let asking = ["approval", "deployment", "question", "subject", "job", "sealed job"];
         for run in asking.into_iter().filter_map(|name| stored.alive.get(name)) {
             let mut waiting = approvals["items"].as_array().into_iter().flatten();
             let approval =
@@ -164,10 +164,10 @@ impl Node {
             ensure!(ended["error"]["code"] == "OUTCOME_UNKNOWN", "{ended}");
         }
         let runs = ["approval", "signal", "no worker"].map(|name| &stored.alive[name]);
-        // The last step of `change` needs the files of a checkpoint.
+        // The last steps of two runs need the files of a checkpoint and of a seal.
         let newer = ["commit", "repair", "question", "subject", "job", "batch"]
             .into_iter()
-            .chain(has_files.then_some("change"));
+            .chain(["change", "sealed job"].into_iter().filter(|_| has_files));
         let runs = runs
             .into_iter()
             .chain(newer.filter_map(|name| stored.alive.get(name)))
