@@ -111,6 +111,8 @@ pub enum RuleChange {
     BlocksAwaitSlots,
     /// Another ref deploys a commit that lacks the deployed one only for a person, unless the default branch has it.
     SideLinesNeedConsent,
+    /// A deployment that still waits for its first worker is compared with its ref again when that ref changes.
+    WaitingDeploymentsFollowTheirRef,
     /// A run with a list in `git.changed` does not deploy after another ref or a rollback.
     ChangesFollowEnvironments,
     /// The status of a commit is sent again when one of its refs is deleted, or one of its pull requests is closed.
@@ -162,6 +164,7 @@ impl RuleChange {
             | RuleChange::ProtectionsNeedRecentSignIn
             | RuleChange::BlocksAwaitSlots
             | RuleChange::SideLinesNeedConsent
+            | RuleChange::WaitingDeploymentsFollowTheirRef
             | RuleChange::ChangesFollowEnvironments
             | RuleChange::RemovedRefsStopCounting
             | RuleChange::RunsHaveNumbers

@@ -233,6 +233,23 @@ test("a backport does not move production back, unless a person asks for it", as
   assert.equal(deployed(), "1.9.0 1.10.0 1.9.1 1.10.1");
 });
 
+test("a deployment that waits for a worker ends with its tag, and does not outdate an earlier commit", async (t) => {
+  const log = join(temporaryFolder(), "deployed");
+  const shop = await connected("waiting", {}, ["--tags=v*"]);
+  await orc("repo", "env", "set", shop.name, "production");
+  const steps = [{ id: "deploy", environment: "production", labels: { pool: "late" }, run: `cat version >> ${log}` }];
+  const [right, wrong] = [await shop.commit({ [CI]: file({ push: { tags: ["v*"] } }, steps), version: "1" }), await shop.commit({ version: "2" })];
+  await shop.tag("v2", wrong);
+  await eventually("the deployment has its turn", async () => (await orc("repo", "env", "list", shop.name, "--json")).includes(wrong));
+  await shop.git("push", "origin", ":refs/tags/v2");
+  assert.equal((await endOf(shop, wrong)).steps[0].status, "skipped");
+
+  cluster.start(t, ["worker", "--allow=run", "--name=late", "--label=pool=late"]);
+  await shop.tag("v1", right);
+  assert.equal((await endOf(shop, right)).status, "completed");
+  assert.equal(readFileSync(log, "utf8"), "1");
+});
+
 test("an environment has all parts of the commit that it lists, after a rollback and after a hotfix", async () => {
   const target = temporaryFolder();
   const part = (id) => ({ id, if: `git.changed == null || '${id}' in git.changed`, environment: "production", run: `cp ${id} ${target}` });

@@ -61,9 +61,7 @@ pub(super) fn decide(state: &State, command: &DeliveryCommand, user: Option<&Tex
         IntakeCommand::Mark { git, mark } => {
             Ok(vec![event(DeliveryEvent::StatusMarked { git: git.clone(), mark: *mark })])
         }
-        IntakeCommand::ReportLineage { run, lineage } => {
-            Ok(Vec::from_iter(lineage::decide(state, run, *lineage)))
-        }
+        IntakeCommand::ReportLineage { run, lineage } => Ok(lineage::answered(state, run, *lineage)),
         IntakeCommand::LeaveQueue { run } => {
             let blocker = state.runs.get(run).filter(|run| state.blocks_queue(run, state.meta.now));
             Ok(Vec::from_iter(blocker.map(|run| event(DeliveryEvent::QueueLeft { repo, run: run.id }))))
@@ -210,6 +208,9 @@ fn finish(
             events = cancel_runs(state, is_of_it, "its branch or tag was deleted");
         }
         (HeadChange::Keep | HeadChange::Remove, _) => {}
+    }
+    if let Some(reference) = delivery.reference.as_deref().filter(|_| *head != HeadChange::Keep) {
+        events.extend(lineage::ask_again(state, &repo, reference));
     }
     if let (HeadChange::Remove, RefChange::Issue(number)) = (head, change) {
         let is_of_it = |_: &Run, git: &GitOrigin| git.repo == repo && git.event == GitEvent::Issue(*number);

@@ -1,11 +1,11 @@
 //! Keeps an environment from moving back. The ages of runs and the history of their commits order its deployments.
 //! See decision 093.
 
-use alloc::{boxed::Box, format};
+use alloc::{boxed::Box, format, string::String, vec, vec::Vec};
 
 use crate::{
     Conclusion, DeliveryEvent, DeploymentOrder, Event, Failure, GitEvent, GitOrigin, Json, Lineage, OUTDATED,
-    OnConflict, Run, RunId, StartedBy, State, Text,
+    OnConflict, RuleChange, Run, RunId, StartedBy, State, StepStatus, Text,
     decide::{handler::end_event, hold},
 };
 
@@ -26,15 +26,62 @@ pub(super) fn ask(run: &Run) -> Option<Event> {
     Some(Event::Delivery(Box::new(DeliveryEvent::LineageAwaited { repo, run: run.id })))
 }
 
+/// Follows a change of a ref. A deployment may wait long for its first worker, and the host's answer is then outdated.
+pub(super) fn ask_again(state: &State, repo: &Text, reference: &str) -> Vec<Event> {
+    if !state.has(RuleChange::WaitingDeploymentsFollowTheirRef) {
+        return Vec::new();
+    }
+    let is_of_ref = |git: &GitOrigin| git.repo == *repo && *git.reference() == *reference;
+    let own = state.runs_with_commit().filter(|run| run.origin.git.as_deref().is_some_and(is_of_ref));
+    own.filter(|run| needs_lineage(run) && awaits_first_worker(state, run)).filter_map(ask).collect()
+}
+
+pub(super) fn answered(state: &State, id: &RunId, lineage: Lineage) -> Vec<Event> {
+    let Some(run) = state.runs.get(id).filter(|run| run.awaits_lineage) else { return Vec::new() };
+    let Some(git) = run.origin.git.as_deref().filter(|_| run.started_at.is_some()) else {
+        return Vec::from_iter(decide(state, run, lineage));
+    };
+    let withdrawal = (lineage == Lineage::Withdrawn && awaits_first_worker(state, run)).then(|| {
+        let is_by_person = state.top_level(run).origin.by == StartedBy::Api;
+        Failure::new(if is_by_person { "DEPLOYMENT_OUTDATED" } else { OUTDATED }, withdrawn(git))
+    });
+    let cancel =
+        withdrawal.as_ref().map(|why| Event::RunCancelRequested { run: *id, reason: why.message.clone() });
+    let renewed = DeliveryEvent::LineageRenewed { repo: git.repo.clone(), run: *id, withdrawal };
+    let mut events = vec![Event::Delivery(Box::new(renewed))];
+    events.extend(cancel);
+    events
+}
+
+/// Whether a run has started, but none of its steps has done any work.
+fn awaits_first_worker(state: &State, run: &Run) -> bool {
+    let is_untouched = |(place, step): (_, &crate::Step)| match step.status {
+        StepStatus::Pending | StepStatus::Evaluating | StepStatus::Skipped => step.work.is_none(),
+        StepStatus::Running => match (state.task_of_step(run.id, place), step.block_progress()) {
+            (Some(task), _) => task.attempts == 0,
+            (None, Some(block)) if block.started == 1 => {
+                let inner = block.current.and_then(|inner| state.runs.get(&inner));
+                inner.is_some_and(|inner| awaits_first_worker(state, inner))
+            }
+            _ => false,
+        },
+        _ => false,
+    };
+    run.status.is_under_way() && !run.is_winding_down() && (0..).zip(&run.steps).all(is_untouched)
+}
+
+fn withdrawn(git: &GitOrigin) -> String {
+    format!("{} no longer contains this commit", git.reference())
+}
+
 /// The run holds its environment, so the commit that the leader has compared is still the latest one.
-pub(super) fn decide(state: &State, id: &RunId, lineage: Lineage) -> Option<Event> {
-    let run = state.runs.get(id).filter(|run| run.awaits_lineage)?;
+fn decide(state: &State, run: &Run, lineage: Lineage) -> Option<Event> {
     let (git, top) = (run.origin.git.as_deref()?, state.top_level(run));
     let row = state.environment_for(git, run.wanted_environment()?)?;
     let (name, reference) = (&row.name, git.reference());
     let is_by_person = top.origin.by == StartedBy::Api;
     let reason = match (lineage, &row.latest) {
-        (Lineage::Withdrawn, _) => format!("{reference} no longer contains this commit"),
+        (Lineage::Withdrawn, _) => withdrawn(git),
         (Lineage::RolledBack, _) if !is_by_person => {
             format!("the environment `{name}` was rolled back from this commit")
         }

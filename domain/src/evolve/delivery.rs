@@ -42,6 +42,13 @@ pub(super) fn changed(state: &mut State, event: &DeliveryEvent) {
             super::check::marked(state, git, *mark);
         }
         DeliveryEvent::LineageAwaited { run, .. } => state.change_run(*run, |run| run.awaits_lineage = true),
+        DeliveryEvent::LineageRenewed { run, withdrawal, .. } => {
+            state.change_run(*run, |run| run.awaits_lineage = false);
+            if withdrawal.is_some() {
+                state.change_run(*run, |run| run.error.clone_from(withdrawal));
+                super::environment::withdrawn(state, *run);
+            }
+        }
         DeliveryEvent::QueueLeft { run, .. } => state.change_run(*run, Run::leave_group),
         DeliveryEvent::StatusCheckBegan { repo } => restored(state, repo),
         DeliveryEvent::StatusCheckEnded { repo } => {

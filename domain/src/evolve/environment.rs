@@ -1,6 +1,6 @@
 //! Applies the changes of environments, and records their deployments.
 
-use alloc::vec::Vec;
+use alloc::{boxed::Box, vec::Vec};
 
 use super::run::{step_def, step_defs};
 use crate::{
@@ -93,7 +93,9 @@ fn record(state: &mut State, id: RunId) {
     let Some(run) = state.runs.get(&id) else { return };
     let Some((key, mut new)) = deployment(state, run, DeploymentStatus::Running) else { return };
     let order = run.origin.git.as_ref().map(|git| git.order).unwrap_or_default();
+    let may_be_withdrawn = state.has(RuleChange::WaitingDeploymentsFollowTheirRef);
     state.environments.update(&key, |row| {
+        row.replaced = may_be_withdrawn.then(|| Box::new((row.latest.clone(), row.rolled_back.clone())));
         if let Some(latest) = row.latest.take() {
             // A descendant can follow a newer run, whose age must not outdate the descendant's successors.
             if latest.sha == new.sha || order != DeploymentOrder::ByHistory {
@@ -106,6 +108,17 @@ fn record(state: &mut State, id: RunId) {
             }
         }
         row.latest = Some(new);
+    });
+}
+
+/// The deployment has not touched its target, so the environment forgets it.
+pub(super) fn withdrawn(state: &mut State, id: RunId) {
+    let own = state.runs.get(&id).and_then(|run| deployment(state, run, DeploymentStatus::Running));
+    let Some((key, _)) = own else { return };
+    state.environments.update(&key, |row| {
+        if let Some(replaced) = row.replaced.take() {
+            (row.latest, row.rolled_back) = *replaced;
+        }
     });
 }
 
@@ -126,6 +139,7 @@ pub(super) fn ended(state: &mut State, id: RunId, conclusion: Conclusion) {
     };
     let Some((key, own)) = deployment(state, run, status) else { return };
     state.environments.update(&key, |row| {
+        row.replaced = None;
         for known in row.latest.iter_mut().chain(&mut row.deployed) {
             if known.sha == own.sha && (is_rollback || known.status == DeploymentStatus::Running) {
                 (known.status, known.at) = (status, own.at);

@@ -440,6 +440,8 @@ pub enum DeliveryEvent {
     StatusCheckEnded { repo: Text },
     SchedulePaused { repo: Text, schedule: FileScheduleKey },
     ScheduleResumed { repo: Text, schedule: FileScheduleKey, next: Occurrence },
+    // A deployment that has started gets a further answer. With `withdrawal`, it ends before its first script.
+    LineageRenewed { repo: Text, run: RunId, withdrawal: Option<crate::Failure> },
 }
 
 impl DeliveryEvent {
@@ -452,6 +454,7 @@ impl DeliveryEvent {
             | DeliveryEvent::StatusClosed { .. }
             | DeliveryEvent::StatusMarked { .. }
             | DeliveryEvent::LineageAwaited { .. }
+            | DeliveryEvent::LineageRenewed { .. }
             | DeliveryEvent::QueueLeft { .. }
             | DeliveryEvent::StatusCheckBegan { .. }
             | DeliveryEvent::StatusCheckEnded { .. }

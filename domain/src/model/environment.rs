@@ -1,6 +1,6 @@
 //! The environments to which a repository deploys. See decision 067.
 
-use alloc::{format, vec::Vec};
+use alloc::{boxed::Box, format, vec::Vec};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -25,6 +25,8 @@ pub struct Environment {
     pub workers: Option<Text>,
     /// The `aud` of the identity tokens. Without it, deployments get none.
     pub audience: Option<Text>,
+    /// `latest` and `rolled_back` as they were before the running deployment, which may yet be withdrawn.
+    pub replaced: Option<Box<(Option<Deployment>, Vec<Text>)>>,
 }
 
 layout! {
@@ -34,6 +36,7 @@ layout! {
     5 since V6: is_held;
     6 since V6: workers;
     7 since V6: audience;
+    8 since V7: replaced;
 }
 
 impl Environment {

@@ -243,7 +243,14 @@ impl Run {
                 Some(Failure::new("STEP_TIMEOUT", "the block took longer than its time limit"))
             }
             Conclusion::TimedOut => Some(Failure::new("WORKFLOW_TIMEOUT", "the run's time was up")),
-            Conclusion::Cancelled => self.cancelling.clone().map(|reason| Failure::new("CANCELLED", reason)),
+            Conclusion::Cancelled => {
+                let reason = self.cancelling.clone()?;
+                let withdrawal = self
+                    .error
+                    .clone()
+                    .filter(|error| &*error.code == crate::OUTDATED && error.message == reason);
+                Some(withdrawal.unwrap_or_else(|| Failure::new("CANCELLED", reason)))
+            }
             Conclusion::Success | Conclusion::Gated | Conclusion::Failure => {
                 self.error.as_ref().or(self.inherited_failure()).cloned()
             }

@@ -32,9 +32,13 @@ fn forced(name: &str) -> GitOrigin {
 
 /// Starts a run, which reaches its deployment with [`arrive`].
 fn push(cluster: &mut Cluster, id: u128, git: GitOrigin) {
+    push_with(cluster, id, git, StepKind::Delay { duration: Duration::from_secs(1) });
+}
+
+fn push_with(cluster: &mut Cluster, id: u128, git: GitOrigin, work: StepKind) {
     let block = Block { body: 1, is_wrapper: true, is_deployment: true, ..Block::default() };
-    let main = definition(1, vec![step("deploy", &[], StepKind::Block(Box::new(block)))]);
-    let upload = step("upload", &[], StepKind::Delay { duration: Duration::from_secs(1) });
+    let main = definition(id, vec![step("deploy", &[], StepKind::Block(Box::new(block)))]);
+    let upload = step("upload", &[], work);
     let mut command = request(cluster, id, git, Definition { blocks: vec![vec![upload]], ..(*main).clone() });
     if let Command::CreateRun(create) = &mut command {
         create.origin.by = StartedBy::Webhook(REPO.into());
@@ -93,6 +97,45 @@ fn the_history_decides_before_the_age() {
         let child = arrive(&mut cluster, 1);
         report(&mut cluster, child, lineage);
         assert_eq!((latest(&cluster), cluster.run(1).status), (deployed, status), "{lineage:?}");
+    }
+}
+
+#[test]
+fn a_deployment_is_withdrawn_until_its_first_script_begins() {
+    use crate::tests::deliveries::{finish, send};
+    // A worker takes the script before the change of the ref, before the host's answer, or afterwards.
+    for (worker_comes, lineage, deployed) in [
+        (0, Lineage::Withdrawn, "v2"),
+        (1, Lineage::Withdrawn, "v2"),
+        (2, Lineage::Withdrawn, "v1"),
+        (2, Lineage::Unordered, "v2"),
+    ] {
+        let mut cluster = shop();
+        deploy(&mut cluster, 1, tag("v1"), Lineage::Unordered);
+        push_with(&mut cluster, 2, tag("v2"), does("echo"));
+        let child = arrive(&mut cluster, 2);
+        report(&mut cluster, child, Lineage::Ahead);
+        for turn in 0..3 {
+            if turn == worker_comes {
+                crate::tests::workspaces::join_offering(&mut cluster, "worker", 1, &[], "echo");
+            }
+            if turn == 0 {
+                let reference = Some("refs/tags/v2".into());
+                let delivery = Delivery { id: "gone".into(), reference, ..Delivery::default() };
+                let pending = PendingDelivery::new(delivery, RefChange::Removed);
+                send(&mut cluster, IntakeCommand::Receive(Box::new(pending)));
+                send(&mut cluster, finish("gone", HeadChange::Remove));
+            } else if turn == 1 {
+                send(&mut cluster, IntakeCommand::ReportLineage { run: child, lineage });
+            }
+        }
+        assert_eq!(latest(&cluster), deployed, "{worker_comes} {lineage:?}");
+        if deployed == "v2" {
+            cluster.complete(TaskId::Step(child, 0), "{}");
+        }
+        let step = if deployed == "v2" { "completed" } else { "skipped" };
+        assert_eq!((cluster.run(2).status, cluster.steps(2)), (RunStatus::Completed, vec![step]));
+        assert_eq!(prod(&cluster).deployed.as_ref().map(|last| &*last.sha), Some(deployed));
     }
 }
 

@@ -15,6 +15,7 @@ pub(super) fn kind(event: &DeliveryEvent) -> &'static str {
         DeliveryEvent::StatusClosed { .. } => "repository.statusClosed",
         DeliveryEvent::StatusMarked { .. } => "repository.statusOpened",
         DeliveryEvent::LineageAwaited { .. } => "repository.historyAwaited",
+        DeliveryEvent::LineageRenewed { .. } => "repository.historyCompared",
         DeliveryEvent::QueueLeft { .. } => "repository.queueLeft",
         DeliveryEvent::StatusCheckBegan { .. } => "repository.statusCheckBegan",
         DeliveryEvent::StatusCheckEnded { .. } => "repository.statusCheckEnded",
@@ -42,9 +43,9 @@ pub(super) fn describe(event: &DeliveryEvent) -> EventContent {
         DeliveryEvent::StatusMarked { git, .. } => {
             of_repository(&git.repo).and(|data| data.text("sha", &git.sha).text("file", &git.path))
         }
-        DeliveryEvent::LineageAwaited { repo, run } | DeliveryEvent::QueueLeft { repo, run } => {
-            of_repository(repo).and(|data| data.text("run", run))
-        }
+        DeliveryEvent::LineageAwaited { repo, run }
+        | DeliveryEvent::LineageRenewed { repo, run, .. }
+        | DeliveryEvent::QueueLeft { repo, run } => of_repository(repo).and(|data| data.text("run", run)),
         DeliveryEvent::StatusCheckBegan { repo } | DeliveryEvent::StatusCheckEnded { repo } => {
             of_repository(repo)
         }
