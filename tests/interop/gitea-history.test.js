@@ -240,7 +240,7 @@ test("a deployment that waits for a worker ends with its tag, and does not outda
   const steps = [{ id: "deploy", environment: "production", labels: { pool: "late" }, run: `cat version >> ${log}` }];
   const [right, wrong] = [await shop.commit({ [CI]: file({ push: { tags: ["v*"] } }, steps), version: "1" }), await shop.commit({ version: "2" })];
   await shop.tag("v2", wrong);
-  await eventually("the deployment has its turn", async () => (await orc("repo", "env", "list", shop.name, "--json")).includes(wrong));
+  await eventually("the deployment has its turn", async () => JSON.stringify(await cluster.call("GET", `${pathOf(shop)}/environments`)).includes(wrong));
   await shop.git("push", "origin", ":refs/tags/v2");
   assert.equal((await endOf(shop, wrong)).steps[0].status, "skipped");
 

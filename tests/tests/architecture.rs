@@ -121,7 +121,7 @@ const UNSUPERVISED_TASKS: [(&str, &[&str]); 19] = [
     ("gateway/src/cluster/backup.rs", &["a download"]),
     ("gateway/src/components/orders.rs", &["a proposal"]),
     ("gateway/src/components/session.rs", &["the drain of a session"]),
-    ("gateway/src/components/session_results.rs", &["a proposal", "a proposal"]),
+    ("gateway/src/components/session_results.rs", &["a proposal", "a proposal", "a proposal"]),
     ("gateway/src/events/feed.rs", &["a stream"]),
     ("gateway/src/http/listen.rs", &["a refusal", "a refusal", "a connection"]),
     ("gateway/src/http/starting.rs", &["a connection"]),

@@ -27,7 +27,7 @@ steps:
     env: { PYTHON: "\${{ matrix.python }}" }
     run: sh test.sh
     reports: { junit: junit.xml }
-  - { id: deploy, if: "git.branch == 'main'", environment: production, run: echo deployed }
+  - { id: deploy, if: "git.branch == 'main'", environment: production, workspace: true, run: echo deployed }
 `;
 
 /** Fails the tests that the file `broken` names, but not under the oldest Python. */

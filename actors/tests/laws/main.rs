@@ -27,6 +27,12 @@ fn a_block_whose_deployment_has_not_run_does_not_prevent_a_second_retry() {
 }
 
 #[test]
+fn a_retry_fills_an_expired_workspace_for_the_cleanup_of_a_block() {
+    let seed = 11_276;
+    World::check(&cluster::compile(&file::generate(seed).to_string()), seed, true);
+}
+
+#[test]
 fn generated_files_keep_their_verdict_whatever_happens_to_workers() {
     let setting =
         |name, default| std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default);

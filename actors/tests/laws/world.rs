@@ -197,7 +197,7 @@ impl<'a> World<'a> {
         Some(id)
     }
 
-    /// With `LAWS_TRACE=1`, prints what has happened since the last call.
+    /// With `LAWS_TRACE=1`, prints the events since the last call.
     fn trace(&mut self) {
         static IS_ON: LazyLock<bool> = LazyLock::new(|| std::env::var_os("LAWS_TRACE").is_some());
         for recorded in self.cluster.state.journal.events.drain(..).filter(|_| *IS_ON) {

@@ -75,7 +75,10 @@ def test_a_running_attempt_survives_its_session_and_starts_once(cluster):
     session.send("task", **ATTEMPT, action="endless")
     session.sync()
     session.send("cancel", **ATTEMPT, reason="enough")
-    assert [line["text"] for line in session.receive()["lines"]] == ["stopped: True"]
+    # The handler's thread may log before the heartbeat is sent.
+    heartbeat, log = sorted((session.receive() for _ in range(2)), key=lambda message: message["type"])
+    assert heartbeat == {"type": "heartbeat", "attempts": [ATTEMPT], "inTime": False}
+    assert [line["text"] for line in log["lines"]] == ["stopped: True"]
     assert session.receive()["error"] == {"code": "CANCELLED", "message": "enough", "retryable": False}
 
 

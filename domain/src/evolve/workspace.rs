@@ -47,7 +47,7 @@ pub(super) fn step_started(state: &mut State, id: RunId, place: StepIx) {
     let task = TaskId::Step(id, place);
     if workspace.is_lost {
         let loss = workspace.seals().and_then(|seals| seals.loss.clone());
-        let failure = loss.map(|loss| Failure::new(crate::WORKSPACE_LOST, loss));
+        let failure = loss.map(Failure::of_lost_files);
         return refuse(
             state,
             &task,

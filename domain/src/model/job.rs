@@ -27,6 +27,8 @@ pub(crate) const UNFIT_LABEL: &str = "orc.unfit";
 
 /// The name of the checkpoint with the files of a script with effects.
 pub(crate) const EFFECTS_SESSION: &str = "orc.effects";
+/// A worker that has executed a script of a job accepts its seal under the same action.
+pub(crate) const SEAL_ACTION: &str = "run";
 
 impl crate::Failure {
     /// Whether the step's program has run to its end, and may have written files.

@@ -200,7 +200,7 @@ pub(crate) enum Fate {
     /// The step is in a block that continues, and that block will decide.
     Undecided,
     Dropped,
-    /// The entry stands for items of which only some are reused.
+    /// The entry stands for several items, and only some are reused.
     Split,
     /// The new run has executed the step, or has already decided on it.
     Current,

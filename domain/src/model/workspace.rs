@@ -15,6 +15,12 @@ use crate::stored::layout;
 /// The code of a step that cannot reach the files of its workspace.
 pub const WORKSPACE_LOST: &str = "WORKSPACE_LOST";
 
+impl Failure {
+    pub(crate) fn of_lost_files(message: impl Into<Text>) -> Failure {
+        Failure::new(WORKSPACE_LOST, message)
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct WorkspaceKey {
     /// The run of the workflow or `foreach` item. It also holds the workspaces of its blocks and handlers,
@@ -144,6 +150,6 @@ layout! {
 impl WorkspaceKey {
     pub(crate) fn loss(&self, cause: &str) -> Failure {
         let advice = "`orc runs retry` begins again with the first step that used it";
-        Failure::new(WORKSPACE_LOST, format!("the workspace `{}` is lost: {cause}; {advice}", self.name))
+        Failure::of_lost_files(format!("the workspace `{}` is lost: {cause}; {advice}", self.name))
     }
 }

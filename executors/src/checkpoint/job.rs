@@ -146,7 +146,7 @@ impl ListedJob {
     }
 }
 
-/// A job's parts in a link, of which the archives have not been read yet.
+/// A job's parts in a link. Their archives have not been read yet.
 pub(super) struct StoredJob {
     pub(super) head: JobHead,
     pub(super) caches: Vec<OmittedCache>,

@@ -182,7 +182,10 @@ impl SessionWorker {
         match message["type"].as_str().unwrap_or_default() {
             "task" if !is_held => {
                 let task = message["taskId"].as_str().unwrap_or_default().to_owned();
-                self.harness.record_attempt(self.name, task.clone(), token)?;
+                // A seal is no attempt of the step whose id it has.
+                if message["setup"]["workspace"]["seal"] != true {
+                    self.harness.record_attempt(self.name, task.clone(), token)?;
+                }
                 let mut attempt = Attempt { task, result: None, send_at: Instant::now(), job: None };
                 if message["action"] != "hold" {
                     let (worker, rng) = (self.clone(), rng.fork());

@@ -202,20 +202,22 @@ async fn filled(
     Ok(found)
 }
 
-/// The workspaces of a step and its inner steps. The private workspaces of items are left out, because an
+/// The workspaces of a step, its inner steps and its `finally`. The private workspaces of items are left out, because an
 /// item is either reused or repeated as a whole.
 fn used(definition: &Definition, step: &StepDef) -> Workspaces {
     let (mut found, mut in_items, mut open) = (Workspaces::new(), BTreeSet::new(), vec![(step, false)]);
     while let Some((step, is_in_item)) = open.pop() {
         found
             .extend(step.options.workspace.iter().map(|workspace| (workspace.owner, workspace.name.clone())));
-        let (body, is_in_item) = match &step.kind {
-            StepKind::Block(block) => (block.body, is_in_item),
-            StepKind::ForEach { block, .. } => (*block, true),
+        let (body, finally, is_in_item) = match &step.kind {
+            StepKind::Block(block) => (block.body, block.finally, is_in_item),
+            StepKind::ForEach { block, .. } => (*block, None, true),
             _ => continue,
         };
-        in_items.extend(is_in_item.then_some(body));
-        open.extend(definition.block(body).iter().map(|inner| (inner, is_in_item)));
+        for block in std::iter::once(body).chain(finally) {
+            in_items.extend(is_in_item.then_some(block));
+            open.extend(definition.block(block).iter().map(|inner| (inner, is_in_item)));
+        }
     }
     found.retain(|(owner, _)| !in_items.contains(owner));
     found

@@ -5,7 +5,7 @@ use alloc::{format, vec, vec::Vec};
 use super::slots::is_between_steps;
 use crate::{
     Component, Definition, Event, Failure, FilesAt, JobEvent, Run, Seals, State, StepOutcome, Task, Text,
-    WORKSPACE_LOST, Workspace, decide::task, model::seal::PATHS_LABEL, state::seal::Obstacle,
+    Workspace, decide::task, model::seal::PATHS_LABEL, state::seal::Obstacle,
 };
 
 /// Seals the job of a task that is about to start, unless the job could start again during that task.
@@ -93,7 +93,7 @@ fn end(seal: &Task, failure: Option<Text>) -> Vec<Event> {
 pub(crate) fn without_verdict(state: &State, task: &Task) -> Option<Vec<Event>> {
     let loss = state.workspace_of(task)?.seals()?.loss.as_ref().filter(|_| !task.is_stopping())?;
     let has_failed = |run: &Run| run.error.is_some() || run.is_winding_down() || run.undoes();
-    let failure = Failure::new(WORKSPACE_LOST, format!("{loss}. This step has run without them"));
+    let failure = Failure::of_lost_files(format!("{loss}. This step has run without them"));
     (!state.runs_around(task).any(has_failed))
         .then(|| vec![task::ended(task.id, StepOutcome::Failed(failure))])
 }
@@ -108,7 +108,7 @@ pub(crate) fn after_restart(state: &State, task: &Task, failure: &Failure) -> Op
          changes anything outside its folder, give it `effects: true`. Its error was: {}",
         failure.message
     );
-    Some(Failure::new(WORKSPACE_LOST, message))
+    Some(Failure::of_lost_files(message))
 }
 
 /// A free worker that can restore the job at its old path, if `chosen` may not be able to.

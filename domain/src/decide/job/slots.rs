@@ -3,7 +3,7 @@
 use super::{interrupt, seal, worker_fault};
 use crate::{
     Component, ComponentId, Event, Failure, JobEvent, Resource, RuleChange, Run, Share, State, Step,
-    StepStatus, Task, Text, WORKSPACE_LOST, WakeUp,
+    StepStatus, Task, Text, WakeUp,
     model::{
         component::DISK_LABEL,
         job::{EXIT_LABEL, ONE_JOB},
@@ -54,7 +54,7 @@ pub(crate) fn relocate(state: &State) -> Option<Event> {
                 && state.workspace_of(task).is_some_and(|row| state.can_rebuild(row)))
     })?;
     let cause = worker_fault(task, "went away");
-    match seal::ended(task, Some(&Failure::new(WORKSPACE_LOST, cause.as_str()))) {
+    match seal::ended(task, Some(&Failure::of_lost_files(cause.as_str()))) {
         Some(mut ended) => ended.pop(),
         None => interrupt(state, task, &cause),
     }

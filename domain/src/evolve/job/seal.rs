@@ -6,8 +6,7 @@ use core::{mem::take, time::Duration};
 use super::{Ending, change, keep_slot};
 use crate::{
     CHUNK_ITEMS, CheckpointPart, CreateRun, Event, Failure, FilesAt, Job, JobTurn, Placement, Role, RunId,
-    RunStatus, Seals, State, StepDef, StepOutcome, StepWork, Task, TaskId, TaskJob, Text, WORKSPACE_LOST,
-    WorkspaceKey,
+    RunStatus, Seals, State, StepDef, StepOutcome, StepWork, Task, TaskId, TaskJob, Text, WorkspaceKey,
     evolve::{idle::wake_with_ancestors, run::step_def, scheduling::refuse, workspace},
     model::checkpoint::Checkpoint,
     state::seal::step_of,
@@ -94,7 +93,8 @@ fn carrier_like(state: &State, task: &Task, key: &WorkspaceKey) -> Option<Box<Ta
     let parents = state.runs_around(task).filter_map(|run| run.parent.as_deref());
     let outer = parents.filter(|parent| parent.run == key.run).map(step_of).next();
     let place = outer.unwrap_or(task.id.step().map(|(_, place)| place))?;
-    let action = if state.is_agent(task) { task.action.clone() } else { "run".into() };
+    let action =
+        if state.is_agent(task) { task.action.clone() } else { crate::model::job::SEAL_ACTION.into() };
     Some(Box::new(Task {
         priority: task.priority,
         labels: task.labels.clone(),
@@ -135,7 +135,7 @@ pub(super) fn ended(state: &mut State, key: &WorkspaceKey, id: &TaskId, failure:
     state.change_seals(key, |seals| {
         if let Some(failure) = failure.filter(|_| seals.has_unsealed_work()) {
             seals.failure =
-                Some(Failure::new(WORKSPACE_LOST, failure.clone()).cut(Failure::HISTORY_BYTES_MAX).message);
+                Some(Failure::of_lost_files(failure.clone()).cut(Failure::HISTORY_BYTES_MAX).message);
         }
         seals.is_due = seals.tries_left > 0 && seals.has_unsealed_work();
     });
@@ -262,7 +262,7 @@ pub(super) fn deal_turns(state: &mut State, key: &WorkspaceKey) {
         }
         let is_refused = task.assignment.is_none() && (row.is_lost || !state.is_cleanup(&task));
         if let Some(loss) = seals.loss.as_ref().filter(|_| is_refused) {
-            refuse(state, &task.id, Failure::new(WORKSPACE_LOST, loss.clone()));
+            refuse(state, &task.id, Failure::of_lost_files(loss.clone()));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! An environment with two parts, each of which is deployed only if `git.changed` has it. Law 10 demands that the
+//! An environment with two parts. Each is deployed only if `git.changed` has it. Law 10 demands that the
 //! environment has all parts of the commit that it lists.
 
 use anyhow::{Context, Result};
@@ -29,7 +29,7 @@ pub async fn the_merge_of_a_hotfix_restores_the_parts_that_the_hotfix_took_back(
     connect(&mut site).await?;
     let hotfix = site.commit(HOTFIX, &[("web", json!(1))]);
     push(&mut site, MAIN, &[("api", json!(2))]).await?;
-    site.call(Method::POST, "/runs", json!({"ref": "hotfix"})).await?;
+    site.call(Method::POST, "/runs", json!({"ref": "hotfix", "file": File::Ci.path()})).await?;
     await_runs(&mut site, hotfix, 1).await?;
     expect_parts(&site, "1 0")?;
     push(&mut site, MAIN, &[("web", json!(1))]).await?;
