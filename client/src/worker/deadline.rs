@@ -1,10 +1,12 @@
-//! The deadline of an attempt, whose clock stops while the attempt waits for a person.
+//! The deadline of an attempt, whose clock stops while the attempt waits for a person, and while the worker is frozen.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
+
+use super::freeze::frozen_total;
 
 #[derive(Clone, Debug)]
 pub(super) struct Deadline(Arc<watch::Sender<Clock>>);
@@ -14,12 +16,18 @@ struct Clock {
     /// The time that was left at `since`.
     left: Duration,
     since: Instant,
+    /// [`frozen_total`] at `since`.
+    frozen: Duration,
     pauses: i32,
 }
 
 impl Clock {
     fn time_left(&self) -> Duration {
-        if self.pauses > 0 { self.left } else { self.left.saturating_sub(self.since.elapsed()) }
+        if self.pauses > 0 {
+            return self.left;
+        }
+        let elapsed = self.since.elapsed();
+        self.left.saturating_sub(elapsed.saturating_sub(frozen_total() - self.frozen))
     }
 }
 
@@ -32,6 +40,7 @@ impl Deadline {
         Self(Arc::new(watch::Sender::new(Clock {
             left: at.saturating_duration_since(since),
             since,
+            frozen: frozen_total(),
             pauses: 0,
         })))
     }
@@ -47,7 +56,11 @@ impl Deadline {
             tokio::select! {
                 biased;
                 _ = changes.changed() => {}
-                () = sleep(clock.time_left()), if clock.pauses == 0 => return,
+                () = sleep(clock.time_left()), if clock.pauses == 0 => {
+                    if clock.time_left().is_zero() {
+                        return;
+                    }
+                }
             }
         }
     }
@@ -59,7 +72,8 @@ impl Deadline {
 
     fn count_pauses(&self, added: i32) {
         self.0.send_modify(|clock| {
-            *clock = Clock { left: clock.time_left(), since: Instant::now(), pauses: clock.pauses + added };
+            let (left, pauses) = (clock.time_left(), clock.pauses + added);
+            *clock = Clock { left, since: Instant::now(), frozen: frozen_total(), pauses };
         });
     }
 }

@@ -7,6 +7,7 @@ mod deadline;
 mod durable;
 mod fitness;
 mod follow;
+mod freeze;
 mod handler;
 mod held;
 mod link;

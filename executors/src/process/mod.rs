@@ -198,7 +198,7 @@ pub(crate) async fn supervise<D: Future<Output = Result<(), TaskError>>>(
         () = ctx.cancelled() => Err(TaskError::cancelled("the program was stopped")),
         () = too_long => Err(TaskError::new(codes::TASK_TIMEOUT, "the program took too long and was stopped")),
     } }).await;
-    let (status, error) = match ended {
+    let (status, error) = match ended.or_else(|error| unless_exited(&mut child, error)) {
         Ok(status) => {
             tree.kill().await;
             (status.map_err(|error| TaskError::new("WAIT_FAILED", error.to_string()))?, None)
@@ -242,6 +242,11 @@ pub(crate) async fn supervise<D: Future<Output = Result<(), TaskError>>>(
         None => Ok(finished),
         Some(error) => Err(Stopped { error, partial: Some(finished) }),
     }
+}
+
+/// A worker that was frozen may see its timer before the program's end.
+fn unless_exited(child: &mut Child, error: TaskError) -> Result<io::Result<ExitStatus>, TaskError> {
+    if error.code == codes::TASK_TIMEOUT { child.try_wait().transpose().ok_or(error) } else { Err(error) }
 }
 
 fn spawn(program: &Program, ctx: &TaskCtx, marker: &str) -> Result<Child, TaskError> {
