@@ -7,6 +7,7 @@ use crate::{
     CreateRun, Interruption, JobEvent, RuleChange, SchedulingEvent, SessionEnd, Signal, SignalEvent, Task,
     decide::groups::{OUTDATED, order::waiting_foreach},
     decide::job::slots::has_its_job,
+    decide::lineage::DEPLOYMENT_OUTDATED,
     decide::mailbox::successor,
     effect::Effect,
     event::Event,
@@ -250,6 +251,7 @@ fn outcome_of(status: RunStatus, outputs: &Json, failure: Option<&Failure>) -> S
         RunStatus::Cancelled if &*failure().code == OUTDATED => {
             StepOutcome::Skipped { why: Skip::Outdated, reason: failure().message }
         }
+        RunStatus::Cancelled if &*failure().code == DEPLOYMENT_OUTDATED => StepOutcome::Failed(failure()),
         RunStatus::Cancelled => StepOutcome::Cancelled(failure().message),
         RunStatus::TimedOut => StepOutcome::TimedOut(failure()),
         RunStatus::Failed

@@ -250,6 +250,20 @@ test("a deployment that waits for a worker ends with its tag, and does not outda
   assert.equal(readFileSync(log, "utf8"), "1");
 });
 
+test("a deployment whose matrix waits for workers ends with its tag", async () => {
+  const shop = await connected("regions", {}, ["--tags=v*"]);
+  await orc("repo", "env", "set", shop.name, "production");
+  const each = { id: "deploy", matrix: { region: ["east", "west"] }, labels: { pool: "never" }, run: "true" };
+  const steps = [{ id: "all", environment: "production", steps: [each] }];
+  const sha = await shop.commit({ [CI]: file({ push: { tags: ["v*"] } }, steps) });
+  const hasTurn = async () => JSON.stringify(await cluster.call("GET", `${pathOf(shop)}/environments`)).includes(sha);
+  await shop.tag("v1", sha);
+  await eventually("the deployment has its turn", hasTurn);
+  await shop.git("push", "origin", ":refs/tags/v1");
+  assert.equal((await endOf(shop, sha)).steps[0].status, "skipped");
+  assert.equal(await hasTurn(), false);
+});
+
 test("an environment has all parts of the commit that it lists, after a rollback and after a hotfix", async () => {
   const target = temporaryFolder();
   const part = (id) => ({ id, if: `git.changed == null || '${id}' in git.changed`, environment: "production", run: `cp ${id} ${target}` });

@@ -5,9 +5,13 @@ use alloc::{boxed::Box, format, string::String, vec, vec::Vec};
 
 use crate::{
     Conclusion, DeliveryEvent, DeploymentOrder, Event, Failure, GitEvent, GitOrigin, Json, Lineage, OUTDATED,
-    OnConflict, RuleChange, Run, RunId, StartedBy, State, StepStatus, Text,
+    OnConflict, RuleChange, Run, RunId, StartedBy, State, Text,
     decide::{handler::end_event, hold},
 };
+
+/// The code of a deployment that fails, where [`OUTDATED`] would skip it.
+pub(crate) const DEPLOYMENT_OUTDATED: &str = "DEPLOYMENT_OUTDATED";
+const OLDER_COMMIT: &str = "this older commit";
 
 /// Ends a queued deployment or rollback if a newer run has started in its environment.
 pub(super) fn drop_outdated(state: &State, run: &Run) -> Option<Event> {
@@ -33,7 +37,7 @@ pub(super) fn ask_again(state: &State, repo: &Text, reference: &str) -> Vec<Even
     }
     let is_of_ref = |git: &GitOrigin| git.repo == *repo && *git.reference() == *reference;
     let own = state.runs_with_commit().filter(|run| run.origin.git.as_deref().is_some_and(is_of_ref));
-    own.filter(|run| needs_lineage(run) && awaits_first_worker(state, run)).filter_map(ask).collect()
+    own.filter(|run| needs_lineage(run) && is_untouched(state, run)).filter_map(ask).collect()
 }
 
 pub(super) fn answered(state: &State, id: &RunId, lineage: Lineage) -> Vec<Event> {
@@ -41,9 +45,11 @@ pub(super) fn answered(state: &State, id: &RunId, lineage: Lineage) -> Vec<Event
     let Some(git) = run.origin.git.as_deref().filter(|_| run.started_at.is_some()) else {
         return Vec::from_iter(decide(state, run, lineage));
     };
-    let withdrawal = (lineage == Lineage::Withdrawn && awaits_first_worker(state, run)).then(|| {
-        let is_by_person = state.top_level(run).origin.by == StartedBy::Api;
-        Failure::new(if is_by_person { "DEPLOYMENT_OUTDATED" } else { OUTDATED }, withdrawn(git))
+    let withdrawal = (lineage == Lineage::Withdrawn && is_untouched(state, run)).then(|| {
+        match state.top_level(run).origin.by == StartedBy::Api {
+            true => without_force(state, run, &withdrawn(git), OLDER_COMMIT),
+            false => Failure::new(OUTDATED, withdrawn(git)),
+        }
     });
     let cancel =
         withdrawal.as_ref().map(|why| Event::RunCancelRequested { run: *id, reason: why.message.clone() });
@@ -53,21 +59,13 @@ pub(super) fn answered(state: &State, id: &RunId, lineage: Lineage) -> Vec<Event
     events
 }
 
-/// Whether a run has started, but none of its steps has done any work.
-fn awaits_first_worker(state: &State, run: &Run) -> bool {
-    let is_untouched = |(place, step): (_, &crate::Step)| match step.status {
-        StepStatus::Pending | StepStatus::Evaluating | StepStatus::Skipped => step.work.is_none(),
-        StepStatus::Running => match (state.task_of_step(run.id, place), step.block_progress()) {
-            (Some(task), _) => task.attempts == 0,
-            (None, Some(block)) if block.started == 1 => {
-                let inner = block.current.and_then(|inner| state.runs.get(&inner));
-                inner.is_some_and(|inner| awaits_first_worker(state, inner))
-            }
-            _ => false,
-        },
-        _ => false,
-    };
-    run.status.is_under_way() && !run.is_winding_down() && (0..).zip(&run.steps).all(is_untouched)
+/// Whether a deployment has started, but has done nothing outside its run yet.
+fn is_untouched(state: &State, run: &Run) -> bool {
+    let row = run.origin.git.as_deref().zip(run.environment());
+    let row = row.and_then(|(git, name)| state.environment_for(git, name));
+    row.is_some_and(|row| row.replaced.is_some() || !row.has_running_deployment())
+        && run.status.is_under_way()
+        && !run.is_winding_down()
 }
 
 fn withdrawn(git: &GitOrigin) -> String {
@@ -159,13 +157,17 @@ fn refused(state: &State, run: &Run, reason: &str, is_skipped: bool) -> Event {
     if is_skipped {
         return end_event(run, Conclusion::Cancelled, Json::null(), Some(Failure::new(OUTDATED, reason)));
     }
-    needs_force(state, run, reason, "this older commit")
+    needs_force(state, run, reason, OLDER_COMMIT)
 }
 
 fn needs_force(state: &State, run: &Run, reason: &str, what: &str) -> Event {
+    hold::failed(run, without_force(state, run, reason, what))
+}
+
+fn without_force(state: &State, run: &Run, reason: &str, what: &str) -> Failure {
     // A retry would reuse the steps that `git.changed` has skipped.
     let verb = if run.origin.git.as_ref().is_some_and(|git| git.lists_changes) { "rerun" } else { "retry" };
     let message =
         format!("{reason}: `orc runs {verb} {} --force` deploys {what} anyway", state.top_level(run).id);
-    hold::failed(run, Failure::new("DEPLOYMENT_OUTDATED", message))
+    Failure::new(DEPLOYMENT_OUTDATED, message)
 }

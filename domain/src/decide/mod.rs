@@ -31,7 +31,7 @@ pub mod join;
 mod join_items;
 pub mod key;
 pub mod legacy;
-mod lineage;
+pub(crate) mod lineage;
 mod log_bundle;
 pub(crate) mod lost_work;
 pub(crate) mod mailbox;

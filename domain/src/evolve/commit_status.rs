@@ -3,11 +3,11 @@
 use alloc::{collections::BTreeSet, format, vec::Vec};
 
 use crate::{
-    Check, CommitStatus, CreateRun, GitEvent, GitOrigin, HostKind, Mark, RuleChange, RunStatus, State,
+    Check, CommitStatus, CreateRun, GitEvent, GitOrigin, Head, HostKind, Mark, RuleChange, RunStatus, State,
     StatusMark, StatusRun, Text,
 };
 
-/// The limits for one repository. The oldest statuses make room, except the open ones of heads. The number of heads and
+/// The limits for one repository. The oldest statuses make room, except the open and red ones of heads. The number of heads and
 /// of their files limits those.
 const OPEN_MAX: usize = 10_000;
 /// A reported status is kept for the case that its commit gets another branch or a tag.
@@ -82,22 +82,35 @@ fn open(state: &mut State, status: CommitStatus) {
 pub(super) fn reported(state: &mut State, key: &Text) {
     let Some(mut status) = take(state, key).filter(|status| status.mark.is_none()) else { return };
     status.runs.iter_mut().for_each(|run| run.is_reported = true);
-    trim(state, CommitStatus::REPORTED, &status.repo, REPORTED_MAX - 1);
+    let mut oldest = excess(state, CommitStatus::REPORTED, &status.repo, REPORTED_MAX - 1);
+    if reopens_statuses(state, &status.repo) {
+        oldest.retain(|key| state.statuses.get(key).is_some_and(|status| !is_red_at_a_head(state, status)));
+    }
+    oldest.iter().for_each(|key| state.statuses.remove(key));
     state.statuses.insert(status.key(CommitStatus::REPORTED), status);
+}
+
+/// GitLab keeps the statuses of each ref apart.
+fn reopens_statuses(state: &State, repo: &Text) -> bool {
+    state.has(RuleChange::RemovedRefsStopCounting)
+        && state.repositories.get(repo).is_some_and(|row| row.settings.host != HostKind::GitLab)
+}
+
+/// The removal of such a head may turn the commit green, however much later it comes.
+fn is_red_at_a_head(state: &State, status: &CommitStatus) -> bool {
+    let mut heads = status.runs.iter().filter_map(|run| state.head(&status.repo, &run.reference()));
+    heads.any(|head| head.sha == status.sha && !has_passed(head, &status.path))
+}
+
+fn has_passed(head: &Head, path: &Text) -> bool {
+    matches!(head.checks.files.get(path), Some(Check::Ended { status: RunStatus::Completed, .. }))
 }
 
 /// Opens the statuses again that a run of the ref may have kept from being green. Precedes the removal of its head.
 pub(super) fn ref_removed(state: &mut State, repo: &Text, reference: &str) {
-    // GitLab keeps the statuses of each ref apart.
-    let is_shared = state.repositories.get(repo).is_some_and(|row| row.settings.host != HostKind::GitLab);
-    let Some(head) =
-        state.head(repo, reference).filter(|_| is_shared && state.has(RuleChange::RemovedRefsStopCounting))
-    else {
-        return;
-    };
+    let Some(head) = state.head(repo, reference).filter(|_| reopens_statuses(state, repo)) else { return };
     let is_affected = |status: &CommitStatus| {
-        let check = head.checks.files.get(&status.path);
-        !matches!(check, Some(Check::Ended { status: RunStatus::Completed, .. }))
+        !has_passed(head, &status.path)
             && status.runs.iter().any(|run| *run.reference() == *reference)
             // An older run of a branch is known only from the host.
             && (status.runs.len() > 1 || !status.is_of_pull_request)
@@ -113,18 +126,15 @@ pub(super) fn ref_removed(state: &mut State, repo: &Text, reference: &str) {
 }
 
 pub(super) fn repository_removed(state: &mut State, repo: &str) {
-    trim(state, CommitStatus::OPEN, repo, 0);
-    trim(state, CommitStatus::REPORTED, repo, 0);
+    for stage in [CommitStatus::OPEN, CommitStatus::REPORTED] {
+        excess(state, stage, repo, 0).iter().for_each(|key| state.statuses.remove(key));
+    }
 }
 
 fn take(state: &mut State, key: &Text) -> Option<CommitStatus> {
     let status = state.statuses.get(key)?.clone();
     state.statuses.remove(key);
     Some(status)
-}
-
-fn trim(state: &mut State, stage: &str, repo: &str, count_max: usize) {
-    excess(state, stage, repo, count_max).iter().for_each(|key| state.statuses.remove(key));
 }
 
 /// The keys of all statuses but the newest `count_max`.

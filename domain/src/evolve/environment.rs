@@ -66,14 +66,47 @@ pub(super) fn step_works(state: &mut State, id: RunId, place: StepIx) {
     let is_unrecorded = |around: &&Run| {
         let row = around.origin.git.as_deref().zip(around.environment());
         let row = row.and_then(|(git, name)| state.environment_for(git, name));
-        row.is_some_and(|row| row.latest.as_ref().is_none_or(|last| last.status != DeploymentStatus::Running))
+        row.is_some_and(|row| !row.has_running_deployment())
     };
     // A run whose steps are all reused deploys nothing.
     let open = state.with_ancestors(run).filter(|around| around.open_steps > 0 && !around.is_compensation());
     let unrecorded: Vec<RunId> = open.filter(is_unrecorded).map(|around| around.id).collect();
+    let acts_at_once = !only_waits(step_def(state, run, place));
     for around in unrecorded {
         record(state, around);
     }
+    if acts_at_once {
+        acted(state, id);
+    }
+}
+
+/// The run may have changed something outside it, so the deployments around it can no longer be withdrawn.
+pub(super) fn acted(state: &mut State, id: RunId) {
+    if state.environments.is_empty() {
+        return;
+    }
+    let Some(run) = state.runs.get(&id) else { return };
+    let keys = state.with_ancestors(run).filter_map(|around| {
+        let git = around.origin.git.as_deref()?;
+        let row = state.environment_for(git, around.environment()?)?;
+        row.replaced.is_some().then(|| Environment::key(&git.repo, &row.name))
+    });
+    for key in Vec::from_iter(keys) {
+        state.environments.update(&key, |row| row.replaced = None);
+    }
+}
+
+/// A task acts only once a worker has it.
+fn only_waits(step: &StepDef) -> bool {
+    matches!(
+        step.kind,
+        StepKind::Task { .. }
+            | StepKind::Delay { .. }
+            | StepKind::Until { .. }
+            | StepKind::Signal { .. }
+            | StepKind::Approval { .. }
+            | StepKind::Event { .. }
+    )
 }
 
 /// The other steps only choose or contain steps.

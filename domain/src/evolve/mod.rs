@@ -103,6 +103,9 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         }
         Event::TaskRequeued { task } => task::requeued(state, task),
         Event::TaskAssigned { task, component, token, deadline } => {
+            if let Some((run, _)) = task.step() {
+                environment::acted(state, run);
+            }
             task::assigned(state, task, component, *token, *deadline);
         }
         Event::AttemptFailed { task, failure, lost, retry_at, .. } => {

@@ -25,7 +25,7 @@ pub struct Environment {
     pub workers: Option<Text>,
     /// The `aud` of the identity tokens. Without it, deployments get none.
     pub audience: Option<Text>,
-    /// `latest` and `rolled_back` as they were before the running deployment, which may yet be withdrawn.
+    /// `latest` and `rolled_back` as they were before the running deployment. `None` once that has acted.
     pub replaced: Option<Box<(Option<Deployment>, Vec<Text>)>>,
 }
 
@@ -40,6 +40,10 @@ layout! {
 }
 
 impl Environment {
+    pub(crate) fn has_running_deployment(&self) -> bool {
+        self.latest.as_ref().is_some_and(|latest| latest.status == DeploymentStatus::Running)
+    }
+
     /// The limit for each repository.
     pub const COUNT_MAX: u32 = 100;
     pub const NAME_RULE: &'static str = "the name of an environment has 1 to 64 letters, digits, `-` and `_`";

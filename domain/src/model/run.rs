@@ -245,10 +245,11 @@ impl Run {
             Conclusion::TimedOut => Some(Failure::new("WORKFLOW_TIMEOUT", "the run's time was up")),
             Conclusion::Cancelled => {
                 let reason = self.cancelling.clone()?;
+                let codes = [crate::OUTDATED, crate::decide::lineage::DEPLOYMENT_OUTDATED];
                 let withdrawal = self
                     .error
                     .clone()
-                    .filter(|error| &*error.code == crate::OUTDATED && error.message == reason);
+                    .filter(|error| codes.contains(&&*error.code) && error.message == reason);
                 Some(withdrawal.unwrap_or_else(|| Failure::new("CANCELLED", reason)))
             }
             Conclusion::Success | Conclusion::Gated | Conclusion::Failure => {

@@ -112,3 +112,23 @@ fn closing_one_of_two_pull_requests_opens_their_status_again() {
     send(&mut cluster, finish("closed", HeadChange::Remove));
     assert_eq!(open(&cluster), [[run_id(7), run_id(8)]]);
 }
+
+#[test]
+fn a_red_head_keeps_its_status_however_many_others_follow() {
+    use deliveries::{finish, receive, send};
+    let mut cluster = connected(HostKind::Gitea);
+    send(&mut cluster, receive("opened", RefChange::Proposed { sender: None }));
+    send(&mut cluster, finish("opened", HeadChange::Set { sha: "abc".into(), base: None }));
+    for pr in [7, 8] {
+        start(&mut cluster, pr.into(), GitOrigin { branch: None, pr: Some(pr), ..on("") });
+    }
+    cluster.ok(closing(&cluster));
+    for run in 10..40 {
+        start(&mut cluster, run, GitOrigin { sha: alloc::format!("{run}").into(), ..on("a") });
+        cluster.ok(closing(&cluster));
+    }
+    assert_eq!(cluster.state.statuses.len(), 21);
+    send(&mut cluster, receive("closed", RefChange::Removed));
+    send(&mut cluster, finish("closed", HeadChange::Remove));
+    assert_eq!(open(&cluster), [[run_id(7), run_id(8)]]);
+}

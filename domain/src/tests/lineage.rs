@@ -2,6 +2,7 @@
 
 use crate::tests::{
     commits::{REPO, answer, connected, request},
+    deliveries::{finish, send},
     *,
 };
 
@@ -32,16 +33,20 @@ fn forced(name: &str) -> GitOrigin {
 
 /// Starts a run, which reaches its deployment with [`arrive`].
 fn push(cluster: &mut Cluster, id: u128, git: GitOrigin) {
-    push_with(cluster, id, git, StepKind::Delay { duration: Duration::from_secs(1) });
+    push_with(cluster, id, git, StepKind::Delay { duration: Duration::from_secs(1) }, hook());
 }
 
-fn push_with(cluster: &mut Cluster, id: u128, git: GitOrigin, work: StepKind) {
+fn hook() -> StartedBy {
+    StartedBy::Webhook(REPO.into())
+}
+
+fn push_with(cluster: &mut Cluster, id: u128, git: GitOrigin, work: StepKind, by: StartedBy) {
     let block = Block { body: 1, is_wrapper: true, is_deployment: true, ..Block::default() };
     let main = definition(id, vec![step("deploy", &[], StepKind::Block(Box::new(block)))]);
     let upload = step("upload", &[], work);
     let mut command = request(cluster, id, git, Definition { blocks: vec![vec![upload]], ..(*main).clone() });
     if let Command::CreateRun(create) = &mut command {
-        create.origin.by = StartedBy::Webhook(REPO.into());
+        create.origin.by = by;
     }
     cluster.ok(command);
 }
@@ -75,6 +80,13 @@ fn deploy(cluster: &mut Cluster, id: u128, git: GitOrigin, lineage: Lineage) {
     report(cluster, child, lineage);
 }
 
+fn delete_tag(cluster: &mut Cluster, name: &str) {
+    let reference = Some(alloc::format!("refs/tags/{name}").into());
+    let delivery = Delivery { id: "gone".into(), reference, ..Delivery::default() };
+    send(cluster, IntakeCommand::Receive(Box::new(PendingDelivery::new(delivery, RefChange::Removed))));
+    send(cluster, finish("gone", HeadChange::Remove));
+}
+
 fn prod(cluster: &Cluster) -> &Environment {
     cluster.state.environment(REPO, "prod").expect("it exists")
 }
@@ -102,7 +114,6 @@ fn the_history_decides_before_the_age() {
 
 #[test]
 fn a_deployment_is_withdrawn_until_its_first_script_begins() {
-    use crate::tests::deliveries::{finish, send};
     // A worker takes the script before the change of the ref, before the host's answer, or afterwards.
     for (worker_comes, lineage, deployed) in [
         (0, Lineage::Withdrawn, "v2"),
@@ -112,7 +123,7 @@ fn a_deployment_is_withdrawn_until_its_first_script_begins() {
     ] {
         let mut cluster = shop();
         deploy(&mut cluster, 1, tag("v1"), Lineage::Unordered);
-        push_with(&mut cluster, 2, tag("v2"), does("echo"));
+        push_with(&mut cluster, 2, tag("v2"), does("echo"), hook());
         let child = arrive(&mut cluster, 2);
         report(&mut cluster, child, Lineage::Ahead);
         for turn in 0..3 {
@@ -120,11 +131,7 @@ fn a_deployment_is_withdrawn_until_its_first_script_begins() {
                 crate::tests::workspaces::join_offering(&mut cluster, "worker", 1, &[], "echo");
             }
             if turn == 0 {
-                let reference = Some("refs/tags/v2".into());
-                let delivery = Delivery { id: "gone".into(), reference, ..Delivery::default() };
-                let pending = PendingDelivery::new(delivery, RefChange::Removed);
-                send(&mut cluster, IntakeCommand::Receive(Box::new(pending)));
-                send(&mut cluster, finish("gone", HeadChange::Remove));
+                delete_tag(&mut cluster, "v2");
             } else if turn == 1 {
                 send(&mut cluster, IntakeCommand::ReportLineage { run: child, lineage });
             }
@@ -137,6 +144,36 @@ fn a_deployment_is_withdrawn_until_its_first_script_begins() {
         assert_eq!((cluster.run(2).status, cluster.steps(2)), (RunStatus::Completed, vec![step]));
         assert_eq!(prod(&cluster).deployed.as_ref().map(|last| &*last.sha), Some(deployed));
     }
+}
+
+#[test]
+fn a_deployment_whose_attempt_was_taken_back_is_not_withdrawn() {
+    let mut cluster = shop();
+    push_with(&mut cluster, 1, tag("v1"), does("echo"), hook());
+    let child = arrive(&mut cluster, 1);
+    report(&mut cluster, child, Lineage::Unordered);
+    crate::tests::workspaces::join_offering(&mut cluster, "worker", 1, &[], "echo");
+    let task = TaskId::Step(child, 0);
+    let token =
+        cluster.state.tasks.get(&task).and_then(|task| task.assignment.as_ref()).expect("it runs").token;
+    let (failure, retry_after) = (Failure::new("MODEL_BUSY", "overloaded"), Some(Duration::from_secs(60)));
+    cluster.ok(Command::FailTask { task, token, failure, retryable: true, retry_after });
+    assert_eq!(cluster.state.tasks.get(&task).map(|task| task.attempts), Some(0));
+    delete_tag(&mut cluster, "v1");
+    assert!(cluster.state.runs.get(&child).is_some_and(|run| !run.awaits_lineage));
+}
+
+#[test]
+fn a_withdrawn_deployment_fails_if_a_person_has_started_it() {
+    let mut cluster = shop();
+    push_with(&mut cluster, 1, tag("v1"), does("echo"), StartedBy::Api);
+    let child = arrive(&mut cluster, 1);
+    report(&mut cluster, child, Lineage::Unordered);
+    delete_tag(&mut cluster, "v1");
+    report(&mut cluster, child, Lineage::Withdrawn);
+    assert_eq!((latest(&cluster), cluster.run(1).status), ("", RunStatus::Failed));
+    let error = cluster.run(1).error.clone().expect("the run has failed");
+    assert!(&*error.code == "DEPLOYMENT_OUTDATED" && error.message.contains("--force"), "{error:?}");
 }
 
 #[test]
