@@ -1,8 +1,8 @@
-// Repeats each JavaScript listing on three healthy nodes, to find races. listings.test.js covers the loss of the leader.
+// Repeats each listing that is or starts a program on three healthy nodes, to find races. listings.test.js covers the loss of the leader.
 //
 //   ROUNDS=1000 SEED=7 node tests/integration/listing-rounds.test.js
 //
-// ONLY="quick-start task-dependencies" selects listings. The seed determines the delays, but not their order.
+// ONLY="quick-start.js examples.sh" selects listings. The seed determines the delays, but not their order.
 // Rounds overlap unless the listing uses a fixed key or id, or prints something that the whole cluster shares.
 
 import assert from 'node:assert/strict';
@@ -14,7 +14,7 @@ import { LISTINGS } from '../support/listing.js';
 import { connectAndDie, ROUNDS, Series } from '../support/rounds.js';
 import { BOUNDED, eventually, holding } from '../support/waiting.js';
 
-const ONLY = process.env.ONLY ? process.env.ONLY.split(' ').map((name) => `${name}.js`) : undefined;
+const ONLY = process.env.ONLY ? process.env.ONLY.split(' ') : undefined;
 const FAILING = { name: 'Doomed', steps: [{ action: 'explode', retry: 1 }] };
 /** How many rounds run at a time. Rounds that wait for a retry or a grace get more. */
 const [ALONE, SEVERAL, MANY] = [1, 8, 32];
@@ -341,8 +341,27 @@ describe('rounds of the listings', { timeout: BOUNDED.timeout + ROUNDS * 60_000 
     });
   });
 
-  it('has rounds for every JavaScript listing', () => {
-    const listings = readdirSync(LISTINGS).filter((name) => name.endsWith('.js'));
+  listing('examples.sh', (series) =>
+    series.repeat(ALONE, async (round) => {
+      await round.run();
+      assert.deepEqual(round.lines.filter((line) => !/^(\n## |Healthy: )/.test(line)).sort(), [
+        'After 10 epochs, the deployment is completed',
+        'After 2 epochs, the deployment is skipped',
+        'Durable message: login',
+        'Recovered from: the service is busy',
+        'Reply: HELLO',
+        'Sum of 20 squares: 2870',
+        'The text has 6 words',
+        'Versions: 10,20,10',
+        'example.workers is now 10',
+        'example.workers is now 10',
+        'example.workers is now 20',
+      ]);
+    }),
+  );
+
+  it('has rounds for every listing but the two that start these tests', () => {
+    const listings = readdirSync(LISTINGS).filter((name) => !name.endsWith('-tests.sh'));
     assert.deepEqual(tested.sort(), listings.sort());
     for (const name of ONLY ?? [])
       assert.ok(tested.includes(name), `ONLY names ${name}, which is no listing`);

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { Transport } from '../../src/client/transport.js';
@@ -99,7 +99,7 @@ export class Series {
   }
 
   #write(names) {
-    const listing = readFileSync(join(LISTINGS, this.#name), 'utf8');
+    const listing = sourceOf(this.#name);
     const constants = Array.from(listing.matchAll(/^const (\w+)/gm), ([, name]) => name);
     const header = `const { ${names} } = globalThis.roundVariables.get(import.meta.url);`;
     const file = join(this.#folder, 'listing.mjs');
@@ -117,6 +117,17 @@ export class Series {
     object[name] = value;
     this.#t.after(() => Object.assign(object, { [name]: original }));
   }
+}
+
+/** The code of a listing, or of the program that a listing such as `node example.js` starts. */
+function sourceOf(name) {
+  const listing = readFileSync(join(LISTINGS, name), 'utf8');
+  const [, program] = listing.match(/^node (\S+)$/m) ?? [];
+  if (!program) return listing;
+  return readFileSync(join(PACKAGE, program), 'utf8').replace(
+    " from '../",
+    ` from './${dirname(program)}/../`,
+  );
 }
 
 class Round {

@@ -1,6 +1,7 @@
 // Six examples of SystemOrchestrator. They use the cluster at ORC_ADDR, or else start a temporary one.
 // Outside this repository, import from 'orc-client'.
 
+import { on } from 'node:events';
 import { SystemOrchestrator, TaskError, TaskPriority } from '../index.js';
 
 async function basicUsage(orchestrator) {
@@ -74,17 +75,17 @@ async function errorRecovery(orchestrator) {
     if (attempt < 3) throw new TaskError('SERVICE_BUSY', 'the service is busy');
     return 'done';
   });
+  // The event may arrive before the task's id, so listen first.
+  const recoveries = on(orchestrator, 'errorRecovered');
   const id = await orchestrator.scheduleTask(
     { name: 'Call a flaky service', type: 'example.flaky' },
     { maxRetries: 2, retryDelay: 50 },
   );
-  await new Promise((resolve) => {
-    orchestrator.on('errorRecovered', (error) => {
-      if (error.taskId !== id) return;
-      console.log(`Recovered from: ${error.message}`);
-      resolve();
-    });
-  });
+  for await (const [error] of recoveries) {
+    if (error.taskId !== id) continue;
+    console.log(`Recovered from: ${error.message}`);
+    return;
+  }
 }
 
 async function monitoring(orchestrator) {
