@@ -60,7 +60,7 @@ pub(super) fn warn_of_shared_job(report: &mut Report, steps: &[Draft<'_>]) {
     let Some(first) = members.next() else { return };
     if let Some((step, node)) = members.find_map(|step| Some((step, step.node.get("environment")?))) {
         let warning = format!(
-            "`{}` deploys from the folder of `{}`, which a lost worker takes with it: write `workspace: true` on the \
+            "`{}` deploys from the folder of `{}`, which another worker must first restore from a seal: write `workspace: true` on the \
              deployment, and pass what it deploys with `artifacts` and `files`",
             step.id, first.id
         );
