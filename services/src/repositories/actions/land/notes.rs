@@ -6,14 +6,16 @@ use std::collections::BTreeMap;
 use orc_domain::RunId;
 use orc_internal::{
     commit_status::one_line,
-    git_host::{Draft, GitHosts, HostError, Remote, Thread},
+    git_host::{Draft, GitHosts, HostError, PullRequest, Remote, Thread},
 };
 
 use super::{
     super::Failed,
-    Landing, Pull, is_insider,
+    Landing,
+    facts::Facts,
     ledger::{LEDGER_START, Ledger, STATE_START, Signer},
 };
+use crate::repositories::is_insider;
 
 const STATE_CHARS_MAX: usize = 1_000;
 
@@ -24,67 +26,53 @@ pub(super) struct Note {
 }
 
 impl Landing<'_> {
-    /// Waits without a place in the queue.
-    pub(super) async fn leave(&self, mut pull: Pull, cause: &str) -> Failed {
-        pull.ledger.entry = None;
-        self.wait(pull, cause).await
-    }
-
-    pub(super) async fn wait(&self, mut pull: Pull, cause: &str) -> Failed {
-        match self.save(&mut pull, &waiting(cause)).await {
-            Ok(()) => self.action.paused(&format!("#{} waits, because {cause}", pull.number)),
-            Err(failed) => failed,
-        }
-    }
-
     /// The step has its result, even if the pull request keeps an older state.
-    pub(super) async fn finish(&self, pull: &mut Pull, state: &str) {
-        (pull.ledger.entry, pull.ledger.is_final) = (None, true);
-        if self.is_commanded() && pull.note.is_none() {
+    pub(super) async fn finish(&mut self, state: &str) {
+        (self.ledger.entry, self.ledger.is_final) = (None, true);
+        if self.facts.is_commanded() && self.note.is_none() {
             return;
         }
-        if let Err(failed) = self.write(pull, state).await {
-            tracing::warn!(number = pull.number, cause = %failed.error.message, "a pull request keeps its state");
+        if let Err(failed) = self.write(state).await {
+            tracing::warn!(number = self.number(), cause = %failed.error.message, "a pull request keeps its state");
         }
     }
 
     /// Writes the ledger and the state that people see, unless the host has both.
-    pub(super) async fn save(&self, pull: &mut Pull, state: &str) -> Result<(), Failed> {
-        pull.ledger.is_final = false;
-        self.write(pull, state).await
+    pub(super) async fn save(&mut self, state: &str) -> Result<(), Failed> {
+        self.ledger.is_final = false;
+        self.write(state).await
     }
 
-    async fn write(&self, pull: &mut Pull, state: &str) -> Result<(), Failed> {
-        pull.ledger.run = self.action.runs.last().map(|top| top.id);
+    async fn write(&mut self, state: &str) -> Result<(), Failed> {
+        self.ledger.run = self.action.runs.last().map(|top| top.id);
         let state = one_line(state, STATE_CHARS_MAX);
-        if self.is_commanded() {
-            return self.save_note(pull, &state).await;
+        if self.facts.is_commanded() {
+            return self.save_note(&state).await;
         }
-        let Some(body) = pull.ledger.write(&pull.proposal.body, &state, &self.signer, &self.branch)? else {
+        let Facts { proposal: Some(proposal), branch, target, .. } = &mut self.facts else { return Ok(()) };
+        let Some(body) = self.ledger.write(&proposal.body, &state, &self.signer, branch)? else {
             return Ok(());
         };
         self.action.check_wanted()?;
-        let title = &pull.proposal.request.title;
-        let draft =
-            Draft { number: Some(pull.number), branch: &self.branch, base: self.target, title, body: &body };
+        let PullRequest { number, title, .. } = &proposal.request;
+        let draft = Draft { number: Some(*number), branch, base: target, title, body: &body };
         self.action.hosts.propose(&self.action.remote, draft).await?;
-        pull.proposal.body = body;
+        proposal.body = body;
         Ok(())
     }
 
-    async fn save_note(&self, pull: &mut Pull, state: &str) -> Result<(), Failed> {
-        let old = pull.note.as_ref().map_or("", |note| note.body.as_str());
-        let Some(body) = pull.ledger.write(old, state, &self.signer, &subject(pull.number))? else {
+    async fn save_note(&mut self, state: &str) -> Result<(), Failed> {
+        let (old, number) = (self.note.as_ref().map_or("", |note| note.body.as_str()), self.number());
+        let Some(body) = self.ledger.write(old, state, &self.signer, &subject(number))? else {
             return Ok(());
         };
         self.action.check_wanted()?;
-        let (hosts, remote, thread) =
-            (self.action.hosts, &self.action.remote, Thread::PullRequest(pull.number));
-        let id = match &pull.note {
+        let (hosts, remote, thread) = (self.action.hosts, &self.action.remote, Thread::PullRequest(number));
+        let id = match &self.note {
             Some(note) => hosts.edit_comment(remote, thread, note.id, &body).await.map(|()| note.id)?,
             None => hosts.add_comment(remote, thread, &body).await?,
         };
-        pull.note = Some(Note { id, body });
+        self.note = Some(Note { id, body });
         Ok(())
     }
 

@@ -11,15 +11,13 @@ use super::{
         Failed,
         review::{AUTHORS_MAX, BLOCKING, COMMIT_START},
     },
-    Landing, Pull,
+    Landing,
     commands::NOT_MERGED,
     ledger::{Ledger, Signer},
     notes::subject,
     unreadable,
 };
 use crate::{replica::Cluster, repositories::reference};
-
-pub(super) const UNANSWERED: &str = "a review agent has not answered yet";
 
 #[derive(Clone, Copy)]
 pub(super) enum Progress {
@@ -47,9 +45,8 @@ pub(in crate::repositories) fn is_merge_of_queue(
 }
 
 impl Landing<'_> {
-    /// Call this before reading the discussion, which then has the answer of each review that is done.
-    pub(super) async fn review_progress(&self, pull: &Pull) -> Result<Progress, Failed> {
-        let (own, number, heads) = (self.action.git.clone(), pull.number, pull.ledger.heads.clone());
+    pub(super) async fn review_progress(&self, ledger: &Ledger) -> Result<Progress, Failed> {
+        let (own, number, heads) = (self.action.git.clone(), self.number(), ledger.heads.clone());
         let read = move |state: &State| {
             let is_due = state.intakes.get(&own.repo).is_some_and(|intake| {
                 intake.pending.iter().any(|pending| pending.change == RefChange::Unreviewed(number))
@@ -66,25 +63,18 @@ impl Landing<'_> {
         self.action.cluster.inspect(read).await.map_err(unreadable)
     }
 
-    pub(super) async fn awaits_review(&self, progress: Progress) -> Result<bool, Failed> {
-        Ok(match progress {
-            Progress::Unseen => {
-                let files = self.tip_files().await?;
-                files.iter().any(|file| {
-                    file.compiled.as_ref().is_ok_and(|file| file.triggers.of_review(self.target).is_some())
-                })
-            }
-            Progress::Running => true,
-            Progress::Done => false,
-        })
-    }
-
     /// A command may precede a blocking review, so only one that follows this answer overrules it.
-    pub(super) async fn unread_block(&self, pull: &Pull, command_id: u64) -> Result<Option<String>, Failed> {
-        let (action, heads) = (self.action, &pull.ledger.heads);
-        let cause =
-            format!("a review agent blocks {:.12}. Read its review", heads.first().unwrap_or(&pull.head));
-        let comments = action.hosts.comments(&action.remote, Thread::PullRequest(pull.number), "").await?;
+    pub(super) async fn unread_block(
+        &self,
+        ledger: &Ledger,
+        command_id: u64,
+    ) -> Result<Option<String>, Failed> {
+        let (action, heads) = (self.action, &ledger.heads);
+        let cause = format!(
+            "a review agent blocks {:.12}. Read its review",
+            heads.first().unwrap_or(&self.facts.head)
+        );
+        let comments = action.hosts.comments(&action.remote, Thread::PullRequest(self.number()), "").await?;
         // The pull request can dictate the text of a review, but not its beginning.
         let answer = format!("{NOT_MERGED} {cause}");
         let answerers: BTreeSet<String> = comments
@@ -99,9 +89,12 @@ impl Landing<'_> {
             body.contains(BLOCKING)
                 && heads.iter().any(|head| body.contains(&format!("{COMMIT_START}{head} ")))
         };
-        let reviews = pull
+        let reviews = self
+            .facts
+            .known
             .reviews
             .iter()
+            .flatten()
             .filter(|review| review.verdict != ReviewVerdict::Dismissed && blocks(&review.body));
         let mut authors: BTreeSet<String> = reviews.map(|review| review.author.clone()).collect();
         authors.extend(

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use orc_internal::git_host::{Comment, HostError, LineComment, Review, ReviewVerdict, Thread};
+use orc_internal::git_host::{Comment, HostError, LineComment, PullRequest, Review, ReviewVerdict, Thread};
 use sha2::{Digest, Sha256};
 
 use super::{
@@ -13,11 +13,10 @@ use super::{
         review::{BLOCKING, COMMIT_START},
         texts::JOINER,
     },
-    Pull, cut,
     ledger::Ledger,
 };
 use crate::repositories::{
-    comment_text::{COMMAND, COMMIT_DIGITS_MIN, is_written_by_orc, prose_lines},
+    comment_text::{COMMAND, COMMIT_DIGITS_MIN, cut, is_written_by_orc, prose_lines},
     writers::Writers,
 };
 
@@ -65,22 +64,25 @@ struct Remark {
 }
 
 impl Talk {
-    pub(super) async fn read(action: &Action<'_>, pull: &Pull) -> Result<Talk, HostError> {
+    pub(super) async fn read(
+        action: &Action<'_>,
+        pull: &PullRequest,
+        ledger: &Ledger,
+    ) -> Result<Talk, HostError> {
         let (hosts, remote) = (action.hosts, &action.remote);
         let reviews = hosts.reviews(remote, pull.number).await?;
         let comments = hosts.comments(remote, Thread::PullRequest(pull.number), "").await?;
         let is_silent = reviews.is_empty() && comments.is_empty();
         let lines = if is_silent { Vec::new() } else { hosts.line_comments(remote, pull.number).await? };
-        let edited = if comments.iter().any(|comment| names_head(&comment.body, &pull.ledger.heads)) {
+        let edited = if comments.iter().any(|comment| names_head(&comment.body, &ledger.heads)) {
             hosts.edited_comments(remote, Thread::PullRequest(pull.number)).await?
         } else {
             BTreeSet::new()
         };
-        let discussion =
-            Discussion { own: pull.proposal.request.author.clone(), reviews, lines, comments, edited };
+        let discussion = Discussion { own: pull.author.clone(), reviews, lines, comments, edited };
         let mut writers = discussion.known_writers();
         writers.look_up(hosts, remote, discussion.deciders()).await?;
-        Ok(discussion.into_talk(&pull.ledger, writers))
+        Ok(discussion.into_talk(ledger, writers))
     }
 
     pub(super) fn calls_agent(&self) -> bool {
@@ -119,18 +121,14 @@ impl Talk {
         }
     }
 
-    /// Returns the text for the agent, and the keys of its remarks.
-    pub(super) async fn into_feedback(
-        mut self,
-        action: &Action<'_>,
-        cause: Option<String>,
-    ) -> Result<(String, Vec<u32>), HostError> {
+    /// Precedes [`Talk::feedback`], which leaves out the remarks of unknown accounts.
+    pub(super) async fn look_up_authors(&mut self, action: &Action<'_>) -> Result<(), HostError> {
         let authors = self.news.iter().map(|remark| remark.author.as_str()).collect();
-        self.writers.look_up(action.hosts, &action.remote, authors).await?;
-        Ok(self.feedback(cause))
+        self.writers.look_up(action.hosts, &action.remote, authors).await
     }
 
-    fn feedback(&self, cause: Option<String>) -> (String, Vec<u32>) {
+    /// Returns the text for the agent, and the keys of its remarks.
+    pub(super) fn feedback(&self, cause: Option<String>) -> (String, Vec<u32>) {
         let mut text =
             cause.unwrap_or_else(|| "The pull request has new comments. Address each of them.".to_owned());
         let mut keys = Vec::new();
@@ -336,20 +334,25 @@ fn key_of(identity: &str) -> u32 {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use orc_api::Timestamp;
 
     use super::*;
 
-    const HEAD: &str = "0123456789abcdef";
+    pub(in super::super) const HEAD: &str = "0123456789abcdef";
 
-    fn review(author: &str, verdict: ReviewVerdict, commit: Option<&str>, body: &str) -> Review {
+    pub(in super::super) fn review(
+        author: &str,
+        verdict: ReviewVerdict,
+        commit: Option<&str>,
+        body: &str,
+    ) -> Review {
         let (author, body, commit) = (author.to_owned(), body.to_owned(), commit.map(str::to_owned));
         Review { author, verdict, commit, body, is_official: false }
     }
 
     /// `bot` is the own account, `ann` may write, and `guest` may not.
-    fn talk(reviews: Vec<Review>, comments: &[(&str, &str)], seen: &[u32]) -> Talk {
+    pub(in super::super) fn talk(reviews: Vec<Review>, comments: &[(&str, &str)], seen: &[u32]) -> Talk {
         let mut discussion = Discussion { own: "bot".to_owned(), reviews, ..Discussion::default() };
         for (id, (author, body)) in (1..).zip(comments.iter().copied()) {
             discussion.comments.push(Comment {

@@ -1,15 +1,16 @@
 //! Hands a pull request to the merge queue of its host, but only if that queue cannot merge an untested tree.
 
-use orc_internal::git_host::{QueueRequest, QueueState, QueueTests};
-use serde_json::Value;
+use orc_internal::git_host::{QueueState, QueueTests};
 
 use super::{
-    super::{Failed, readiness::tests_among},
-    Landing, Pull,
-    talk::Talk,
+    super::{
+        facts::{Facts, need},
+        step::{Act, Chore, Decided, Query, Queue},
+    },
+    Decider, TIP_MOVED,
 };
 
-pub(super) const IN_HOST_QUEUE: &str = "it is in the host's merge queue";
+const IN_HOST_QUEUE: &str = "it is in the host's merge queue";
 
 /// Who tests the merge with the target, and who merges.
 #[derive(Debug, PartialEq, Eq)]
@@ -25,71 +26,63 @@ pub(super) enum Route {
     Unguarded(String),
 }
 
-impl Landing<'_> {
-    pub(super) async fn route(&self, pull: &Pull, place: &QueueState) -> Result<Route, Failed> {
+impl Decider<'_> {
+    pub(super) fn route(&self, place: &QueueState) -> Decided<Route> {
         if *place == QueueState::Absent {
             return Ok(Route::Own);
         }
-        let files = tests_among(self.tip_files().await?, &pull.proposal);
-        let expected: Vec<String> = files.iter().map(|path| pull.status_of(path)).collect();
-        let tests = self.action.hosts.queue_tests(&self.action.remote, self.target).await?;
-        Ok(choose(tests, &expected, pull.number))
+        let expected: Vec<String> =
+            self.facts.tests(&self.facts.tip)?.iter().map(|path| self.status_of(path)).collect();
+        let tests = need(self.facts.known.queue_tests.clone(), Query::Queue(Queue::Tests))?;
+        Ok(choose(tests, &expected, self.number()))
     }
 
-    pub(super) async fn hand_over(
-        &self,
-        mut pull: Pull,
-        talk: Option<Talk>,
-        route: &Route,
-    ) -> Result<Value, Failed> {
-        self.check_news(&pull).await?;
-        if matches!(route, Route::Train { .. }) {
-            self.expect_merge(&mut pull).await?;
-            self.check_tip().await?;
-        }
-        self.check_verdicts(&pull).await?;
-        self.action.check_wanted()?;
-        let request = QueueRequest::Enter(&pull.head);
-        let state = self.action.hosts.host_queue(&self.action.remote, pull.number, request).await?;
-        pull.ledger.is_handed_over = state == QueueState::Inside;
-        let cause = if let QueueState::Refused(cause) = state { cause } else { IN_HOST_QUEUE.to_owned() };
-        // The host's queue does not take a pull request with a conflict.
-        if !pull.ledger.is_handed_over
-            && matches!(pull.proposal.obstacle.as_deref(), Some("dirty" | "conflict"))
-        {
-            return self.conflict(pull, talk, &[]).await;
-        }
-        Err(self.leave(pull, &cause).await)
-    }
-
-    pub(super) async fn ejected(&self, pull: Pull, talk: Option<Talk>) -> Result<Value, Failed> {
-        // A merge also takes a pull request out of the queue.
-        let proposal = self.action.hosts.proposal(&self.action.remote, pull.number).await?;
-        if !proposal.is_open {
-            return Err(self.action.paused(&format!("#{} has left the host's merge queue", pull.number)));
-        }
-        let Some(talk) = talk else {
-            return self.stop(pull, "the host's merge queue has removed it. The host shows the reason").await;
+    pub(super) fn hand_over(&mut self, route: &Route) -> Decided {
+        let Some(state) = &self.facts.answers.hand_over else {
+            let is_train = matches!(route, Route::Train { .. });
+            if is_train {
+                self.expect_merge()?;
+            }
+            return Ok(Act::HandOver { is_train });
         };
-        let cause = format!(
+        self.ledger.is_handed_over = *state == QueueState::Inside;
+        // The host's queue does not take a pull request with a conflict.
+        if !self.ledger.is_handed_over
+            && matches!(self.proposal.obstacle.as_deref(), Some("dirty" | "conflict"))
+        {
+            return self.conflict(&[]);
+        }
+        Ok(self.leave(if let QueueState::Refused(cause) = state { cause } else { IN_HOST_QUEUE }))
+    }
+
+    pub(super) fn stay_inside(&mut self, route: &Route) -> Decided {
+        let facts @ Facts { head, tip, .. } = self.facts;
+        self.ledger.is_handed_over = true;
+        let stays = match route {
+            Route::Train { is_clear } => *is_clear && facts.contains(head, tip)?,
+            Route::Own | Route::Host | Route::Unguarded(_) => true,
+        };
+        if stays { Ok(self.leave(IN_HOST_QUEUE)) } else { self.step_aside(TIP_MOVED) }
+    }
+
+    pub(super) fn ejected(&mut self) -> Decided {
+        // A merge also takes a pull request out of the queue.
+        if !need(self.facts.known.is_still_open, Query::Queue(Queue::StillOpen))? {
+            return Ok(Act::Pause(format!("#{} has left the host's merge queue", self.number())));
+        }
+        let for_agent = format!(
             "The host's merge queue has removed the pull request. The newest commit of {} is now merged into your \
              folder. Resolve any conflict markers, run the tests, and fix the failures.",
-            self.target
+            self.facts.target
         );
-        self.give_back(pull, talk, Some(cause)).await
+        self.reject("the host's merge queue has removed it. The host shows the reason", for_agent)
     }
 
-    /// Takes the pull request out of the host's queue, which would merge it over a new objection.
-    pub(super) async fn take_back(&self, pull: &mut Pull) -> Result<(), Failed> {
-        if pull.ledger.may_be_in_host_queue() {
-            let state =
-                self.action.hosts.host_queue(&self.action.remote, pull.number, QueueRequest::Leave).await?;
-            if let QueueState::Refused(cause) = state {
-                return Err(self
-                    .action
-                    .paused(&format!("#{} cannot leave the host's queue ({cause})", pull.number)));
-            }
-            pull.ledger.is_handed_over = false;
+    /// Continues once the pull request is out of the host's queue, which would merge it over a new objection.
+    pub(super) fn take_back(&mut self) -> Decided<()> {
+        if self.ledger.may_be_in_host_queue() {
+            self.facts.after(Chore::TakeBack)?;
+            self.ledger.is_handed_over = false;
         }
         Ok(())
     }

@@ -1,0 +1,219 @@
+//! Carries out the chore or the act that a decision has chosen.
+
+use std::ops::ControlFlow::{self, Break, Continue};
+
+use orc_api::repo_actions::{HOST_UNAVAILABLE, MERGE_REFUSED};
+use orc_internal::{
+    commit_order::CommitOrder,
+    git_host::{Draft, HostError, Merge, MergeMethod, MergeResult, Push, QueueRequest, QueueState, Thread},
+};
+use serde_json::{Value, json};
+
+use super::{
+    super::{Action, BuiltCommit, Failed, HOST_REFUSED, texts::inert},
+    Landing,
+    decide::{NEW_COMMIT, UPDATING},
+    ended,
+    facts::{Facts, Known},
+    notes::waiting,
+    step::{Act, Chore, Ending},
+};
+use crate::repositories::audit_decision;
+
+const WORKING: &str =
+    "The agent is working on the feedback. If it has a question, answer on its issue or in the dashboard.";
+
+impl Landing<'_> {
+    pub(super) async fn do_chore(&mut self, chore: Chore) -> Result<(), Failed> {
+        let action = self.action;
+        match &chore {
+            Chore::TakeBack => {
+                let number = self.number();
+                let state = action.hosts.host_queue(&action.remote, number, QueueRequest::Leave).await?;
+                if let QueueState::Refused(cause) = state {
+                    return Err(action.paused(&format!("#{number} cannot leave the host's queue ({cause})")));
+                }
+            }
+            Chore::Answer(thread) => action.post_once(*thread, &self.answer, &self.facts.round).await?,
+            Chore::Comment(text) => {
+                action.post_once(Thread::PullRequest(self.number()), text, &action.fingerprint(text)).await?;
+            }
+            Chore::Reply(text) => action.reply(text).await?,
+            Chore::Audit(login) => {
+                let subject = format!("{}#{} {}", action.git.repo, self.number(), self.facts.head);
+                let recorded = audit_decision(action.proposer, login, &subject).await;
+                recorded.map_err(|error| action.paused(&format!("the audit log is unavailable: {error}")))?;
+            }
+            Chore::RemoveBranch => {
+                action.remove_merged_branch(self.number(), &self.proposal().request.sha).await
+            }
+        }
+        self.facts.answers.chores.push(chore);
+        Ok(())
+    }
+
+    /// Breaks with the output of the call.
+    pub(super) async fn perform(&mut self, act: Act) -> Result<ControlFlow<Value>, Failed> {
+        let action = self.action;
+        match act {
+            Act::Save(state) => self.save(&state).await.map(Continue),
+            Act::UpdateFork => self.update_fork().await.map(Continue),
+            Act::HandOver { is_train } => self.hand_over(is_train).await.map(Continue),
+            Act::Merge(method) => self.merge(method).await.map(Continue),
+            Act::Order(order) => {
+                let author = action.hosts.author(&action.remote).await?;
+                Ok(Break(json!({CommitOrder::OUTPUT: CommitOrder { author, ..*order }})))
+            }
+            Act::Open { title, issue } => Err(action.paused(&self.open(&title, issue).await?)),
+            Act::Push => {
+                self.add_commit().await?;
+                Err(self.wait(NEW_COMMIT).await)
+            }
+            Act::Wait(cause) => Err(self.wait(&cause).await),
+            Act::Pause(message) => Err(action.paused(&message)),
+            Act::GiveBack { feedback, onto } => {
+                self.save(WORKING).await?;
+                let mut output = ended(Some(self.number()), None);
+                (output["done"], output["feedback"], output["onto"]) =
+                    (false.into(), feedback.into(), onto.into());
+                Ok(Break(output))
+            }
+            Act::End(ending) => self.end(ending).await.map(Break),
+            Act::Fail { code, message } => Err(Failed::new(code, message)),
+            Act::WrongTarget(number) => Err(action.wrong_target(number).await),
+        }
+    }
+
+    async fn wait(&mut self, cause: &str) -> Failed {
+        match self.save(&waiting(cause)).await {
+            Ok(()) => self.action.paused(&format!("#{} waits, because {cause}", self.number())),
+            Err(failed) => failed,
+        }
+    }
+
+    /// Returns the message for the step's log.
+    async fn open(&mut self, title: &str, issue: Option<u64>) -> Result<String, Failed> {
+        let action = self.action;
+        self.ledger.run = action.runs.last().map(|top| top.id);
+        if self.facts.head.is_empty() {
+            self.push().await?;
+        }
+        let Facts { branch, target, .. } = &self.facts;
+        let closes = issue.map(|number| format!("Closes #{number}\n\n")).unwrap_or_default();
+        let text = format!("{closes}{}", self.answer);
+        let body = self.ledger.write(&text, &waiting(NEW_COMMIT), &self.signer, branch)?.unwrap_or(text);
+        action.check_wanted()?;
+        let draft = Draft { number: None, branch, base: target, title, body: &body };
+        let (_, url) = action.hosts.propose(&action.remote, draft).await?;
+        Ok(format!("the pull request is open at {url}"))
+    }
+
+    async fn add_commit(&mut self) -> Result<(), Failed> {
+        self.save(&waiting(NEW_COMMIT)).await?;
+        if let Err(failed) = self.push().await {
+            // The host may also keep the commit of a push that it has refused.
+            self.ledger.folder.pending.take_if(|_| failed.error.code != HOST_UNAVAILABLE);
+            self.save(&waiting(NEW_COMMIT)).await?;
+            return Err(failed);
+        }
+        self.ledger.confirm_push();
+        Ok(())
+    }
+
+    async fn push(&mut self) -> Result<(), Failed> {
+        let BuiltCommit { sha, pack } =
+            self.built.take().expect("a decision pushes only the worker's commit");
+        let (action, Facts { branch, head, .. }) = (self.action, &self.facts);
+        let old = Some(head.as_str()).filter(|head| !head.is_empty());
+        action.check_wanted()?;
+        let Err(error) = action.hosts.push(&action.remote, Push { branch, old, new: &sha, pack }).await
+        else {
+            return Ok(());
+        };
+        if matches!(error, HostError::Invalid(_)) {
+            let head = action.head_of(branch).await?;
+            // An earlier request with this commit has arrived late.
+            if head.as_ref() == Some(&sha) {
+                return Ok(());
+            }
+            if head.as_deref() != old {
+                return Err(action.paused("the branch has moved during the push"));
+            }
+        }
+        Err(error.into())
+    }
+
+    async fn update_fork(&mut self) -> Result<(), Failed> {
+        self.save(&waiting(UPDATING)).await?;
+        match self.action.hosts.update_branch(&self.action.remote, self.number(), &self.facts.head).await {
+            Err(HostError::Invalid(_) | HostError::Permission(_)) => {
+                self.facts.answers.is_update_refused = true
+            }
+            answer => answer?,
+        }
+        Ok(())
+    }
+
+    async fn hand_over(&mut self, is_train: bool) -> Result<(), Failed> {
+        self.check_before_hand_over(is_train).await?;
+        let (Action { hosts, remote, .. }, request) = (self.action, QueueRequest::Enter(&self.facts.head));
+        self.facts.answers.hand_over = Some(hosts.host_queue(remote, self.number(), request).await?);
+        Ok(())
+    }
+
+    async fn merge(&mut self, method: MergeMethod) -> Result<(), Failed> {
+        self.check_before_merge().await?;
+        let (Action { hosts, remote, .. }, Facts { head, tip, .. }) = (self.action, &self.facts);
+        let result = hosts
+            .merge(remote, Merge { proposal: self.proposal(), commit: head, parent: tip, method })
+            .await?;
+        if result != MergeResult::Merged {
+            self.facts.answers.refusals.push(result);
+            return Ok(());
+        }
+        let commit = match method {
+            MergeMethod::FastForward => Some(head.clone()),
+            MergeMethod::Merge | MergeMethod::Squash => {
+                hosts.proposal(remote, self.number()).await?.merged_as
+            }
+        };
+        let commit =
+            commit.ok_or_else(|| Failed::new(HOST_UNAVAILABLE, "the host has not finished the merge"))?;
+        self.facts.answers.merged_as = Some(commit);
+        // The next decision looks for what has arrived since these reads.
+        self.facts.known = Known::default();
+        Ok(())
+    }
+
+    async fn end(&mut self, ending: Ending) -> Result<Value, Failed> {
+        let number = self.facts.proposal.as_ref().map(|proposal| proposal.request.number);
+        let mut output = ended(number, None);
+        match ending {
+            Ending::Unopened => {}
+            Ending::Closed(state) => self.finish(state).await,
+            Ending::Dropped(reply) => {
+                self.finish("This pull request has left the queue.").await;
+                output["feedback"] = reply.into();
+            }
+            Ending::Refused(message) => {
+                self.finish(&message).await;
+                return Err(Failed::new(MERGE_REFUSED, message));
+            }
+            Ending::Merged(commit) => {
+                self.finish(&format!("Merged as {commit}.")).await;
+                output = ended(number, Some(&commit));
+            }
+            Ending::Unapproved { commit, message } => {
+                self.finish(&message).await;
+                let (thread, id) = (Thread::PullRequest(self.number()), self.action.fingerprint(&commit));
+                let output = ended(number, Some(&commit));
+                return Err(match self.action.post_once(thread, &inert(&message), &id).await {
+                    Err(failed) if failed.error.code != HOST_REFUSED => failed,
+                    // A locked thread must not hide the result.
+                    _ => Failed { output, ..Failed::new("MERGED_UNAPPROVED", message) },
+                });
+            }
+        }
+        Ok(output)
+    }
+}

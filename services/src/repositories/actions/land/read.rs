@@ -1,0 +1,197 @@
+//! Reads the fact that a decision lacks.
+
+use std::collections::BTreeSet;
+
+use orc_domain::RunId;
+use orc_internal::git_host::{HostError, QueueRequest, Thread};
+use tokio::time::sleep;
+
+use super::{
+    super::{Action, Failed, readiness::tests_among, target::HOST_LAG},
+    Landing,
+    facts::{Command, Request},
+    ledger::{Entry, Ledger},
+    step::{Aftermath, Discussion, Query, Queue},
+    talk::Talk,
+};
+use crate::repositories::intake::files::WorkflowFile;
+
+/// Each of these costs a call to the host. The nearest ones are read.
+const OLDER_MAX: usize = 50;
+
+impl Landing<'_> {
+    /// `ledger` is that of the unfinished decision.
+    pub(super) async fn read(&mut self, query: Query, ledger: &Ledger) -> Result<(), Failed> {
+        let action @ Action { hosts, remote, .. } = self.action;
+        match query {
+            Query::Ancestry { sha, ancestor } => {
+                let answer = match hosts.contains(remote, &sha, &ancestor).await {
+                    Err(HostError::NotFound(message)) => Err(message),
+                    answer => Ok(answer?),
+                };
+                self.facts.known.ancestry.insert((sha, ancestor), answer);
+            }
+            Query::Statuses(sha) => {
+                let number = (sha == self.facts.head).then(|| self.number());
+                let statuses = hosts.commit_statuses(remote, &sha, number).await?;
+                self.facts.known.statuses.insert(sha, statuses);
+            }
+            Query::Tests(sha) => {
+                let paths = match sha == self.facts.tip {
+                    true => tests_among(self.tip_files().await?, self.proposal()),
+                    false => action.files_that_test(self.proposal(), &sha).await?,
+                };
+                self.facts.known.tests.insert(sha, paths);
+            }
+            Query::Errors => self.facts.known.errors = Some(self.errors().await?),
+            Query::Publishable => self.facts.known.publishable = Some(action.check_publishable().await?),
+            Query::Settled => self.facts.known.is_settled = Some(self.settle().await?),
+            Query::Discussion(query) => self.read_discussion(query, ledger).await?,
+            Query::Queue(query) => self.read_queue(query).await?,
+            Query::Aftermath(query) => self.read_aftermath(query).await?,
+        }
+        Ok(())
+    }
+
+    async fn read_discussion(&mut self, query: Discussion, ledger: &Ledger) -> Result<(), Failed> {
+        let (action @ Action { hosts, remote, .. }, number) = (self.action, self.number());
+        match query {
+            Discussion::Talk => {
+                let talk = self.read_talk(ledger).await?;
+                self.facts.known.reviews = talk.as_ref().ok().map(|talk| talk.reviews.clone());
+                self.facts.known.talk = Some(talk);
+            }
+            Discussion::Authors => {
+                if let Some(Ok(talk)) = &mut self.facts.known.talk {
+                    talk.look_up_authors(action).await?;
+                }
+                self.facts.known.authors = Some(());
+            }
+            Discussion::Objector => {
+                let reviews = hosts.reviews(remote, number).await?;
+                self.facts.known.objector = Some(action.objector(&reviews).await?);
+                self.facts.known.reviews = Some(reviews);
+            }
+            Discussion::Progress => self.facts.known.progress = Some(self.review_progress(ledger).await?),
+            Discussion::ReviewAgent => {
+                let mut files = self.tip_files().await?.iter().filter_map(|file| file.compiled.as_ref().ok());
+                let has_agent = files.any(|file| file.triggers.of_review(&self.facts.target).is_some());
+                self.facts.known.has_review_agent = Some(has_agent);
+            }
+            Discussion::Block => {
+                self.facts.known.block = Some(self.unread_block(ledger, self.command().id).await?);
+            }
+            Discussion::CommandEdited => {
+                let edited = hosts.edited_comments(remote, Thread::PullRequest(number)).await?;
+                self.facts.known.is_command_edited = Some(edited.contains(&self.command().id));
+            }
+            Discussion::CommanderWrites => {
+                let may_write = hosts.may_write(remote, &self.command().author).await?;
+                self.facts.known.may_commander_write = Some(may_write);
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_queue(&mut self, query: Queue) -> Result<(), Failed> {
+        let (action @ Action { hosts, remote, .. }, number) = (self.action, self.number());
+        let (target, known) = (&self.facts.target, &mut self.facts.known);
+        match query {
+            Queue::Place => known.place = Some(hosts.host_queue(remote, number, QueueRequest::Read).await?),
+            Queue::Tests => known.queue_tests = Some(hosts.queue_tests(remote, target).await?),
+            Queue::StillOpen => known.is_still_open = Some(hosts.proposal(remote, number).await?.is_open),
+            Queue::Rules => known.rules = Some(hosts.merge_rules(remote, target).await?),
+            Queue::TipNow => known.tip_now = Some(action.head_of(target).await?),
+            Queue::Live(run) => _ = known.live.insert(run, action.is_live(run)),
+            Queue::Behind => self.facts.known.is_behind = Some(self.is_behind_others().await?),
+        }
+        Ok(())
+    }
+
+    async fn read_aftermath(&mut self, query: Aftermath) -> Result<(), Failed> {
+        let (action, proposal) = (self.action, self.proposal().clone());
+        let (is_commanded, request, known) =
+            (self.facts.is_commanded(), &proposal.request, &mut self.facts.known);
+        match query {
+            Aftermath::FirstParent(commit) => {
+                known.first_parent = Some(action.hosts.first_parent(&action.remote, &commit).await?);
+            }
+            Aftermath::Push(commit) => known.late_push = Some(action.late_push(&proposal, &commit).await?),
+            Aftermath::Veto => {
+                let own = (!is_commanded).then_some(request.author.as_str());
+                known.late_veto = Some(action.late_veto(request.number, own).await?);
+            }
+            Aftermath::Failure => {
+                known.late_failure = Some(action.late_failure(request.number, &request.sha).await?);
+            }
+        }
+        Ok(())
+    }
+
+    /// The inner error says why the discussion cannot be read. A stranger's flood of comments must not fail the run.
+    pub(super) async fn read_talk(&self, ledger: &Ledger) -> Result<Result<Talk, String>, HostError> {
+        match Talk::read(self.action, &self.proposal().request, ledger).await {
+            Err(HostError::Invalid(cause)) => Ok(Err(cause)),
+            talk => talk.map(Ok),
+        }
+    }
+
+    fn command(&self) -> &Command {
+        match &self.facts.request {
+            Request::Command(command) => command,
+            Request::Round(_) => unreachable!("only the decisions about a command ask for its facts"),
+        }
+    }
+
+    async fn tip_files(&self) -> Result<&[WorkflowFile], Failed> {
+        Ok(self.tip_files.get_or_try_init(|| self.action.files_at(&self.facts.tip)).await?)
+    }
+
+    async fn settle(&mut self) -> Result<bool, Failed> {
+        let action = self.action;
+        sleep(HOST_LAG).await;
+        let proposal = action.hosts.proposal(&action.remote, self.number()).await?;
+        let is_same = proposal.is_open
+            && proposal.body == self.proposal().body
+            && action.head_of(&self.facts.branch).await?.as_ref() == Some(&self.facts.head);
+        if is_same {
+            self.facts.proposal = Some(proposal);
+        }
+        Ok(is_same)
+    }
+
+    async fn is_behind_others(&self) -> Result<bool, Failed> {
+        let (action, own) = (self.action, self.number());
+        let holds_place = |entry: Entry| self.facts.now < entry.until && action.is_live(entry.run);
+        let of_agents = self.open.iter().filter(|request| request.base == self.facts.target);
+        for number in nearest_below(own, of_agents.map(|request| request.number)) {
+            let proposal = action.hosts.proposal(&action.remote, number).await?;
+            let entry = Ledger::read(&proposal.body, &self.signer, &proposal.request.branch).entry;
+            if proposal.is_open && entry.is_some_and(holds_place) {
+                return Ok(true);
+            }
+        }
+        let commands = action.live_commands().await?;
+        for number in nearest_below(own, commands.iter().map(|live| live.number)) {
+            let notes = match self.notes_on(number).await {
+                Err(HostError::Invalid(_) | HostError::NotFound(_)) => Vec::new(),
+                notes => notes?,
+            };
+            if notes.iter().filter_map(|(_, ledger)| ledger.entry).any(holds_place) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+impl Action<'_> {
+    fn is_live(&self, run: RunId) -> bool {
+        self.cluster.run(&run).is_some_and(|run| run.ended_at.is_none())
+    }
+}
+
+fn nearest_below(own: u64, numbers: impl Iterator<Item = u64>) -> Vec<u64> {
+    let older: BTreeSet<u64> = numbers.filter(|number| *number < own).collect();
+    older.into_iter().rev().take(OLDER_MAX).collect()
+}
