@@ -241,5 +241,5 @@ git-record-check: calm-histories
 	@diff tests/interop/gitea/histories.jsonl $(CALM_HISTORIES) || \
 	  { echo "error: the histories for Gitea have other results now: if these are right, run make git-record" >&2; exit 1; }
 
-mutants: ## whether the simulation finds 28 planted bugs, each within SEEDS=64; ARGS="--bug NAME" for one
+mutants: ## whether the simulation finds 30 planted bugs, each within SEEDS=64; ARGS="--bug NAME" for one
 	@$(MAKE) --no-print-directory sim PATCHED=1 ARGS="--mutants $(or $(SEEDS),64) $(ARGS)"

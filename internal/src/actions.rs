@@ -71,6 +71,7 @@ pub const ALL: &[BuiltIn] = &[
             ("body", Kind::Text),
             ("branch", Kind::Text),
             ("method", Kind::Choice(&["fastForward", "merge", "squash"])),
+            ("checks", Kind::Map),
         ],
         required_count: 0,
     },

@@ -189,7 +189,7 @@ pub trait GitHosts: Send + Sync {
     /// Reads by which means the host can refuse a merge into a branch that has just moved.
     fn merge_rules<'a>(&'a self, remote: &'a Remote, branch: &'a str) -> Answer<'a, MergeRules>;
 
-    /// The newest status of each name that any system has given a commit. GitLab keeps some statuses with
+    /// The newest status of each name and suite that any system has given a commit. GitLab keeps some statuses with
     /// the pull request whose head the commit is.
     fn commit_statuses<'a>(
         &'a self,
@@ -197,6 +197,30 @@ pub trait GitHosts: Send + Sync {
         sha: &'a str,
         pull_request: Option<u64>,
     ) -> Answer<'a, Vec<CommitStatus>>;
+
+    /// The runs of the host's own workflows for a commit. `None` if the host has none, or hides them from the token.
+    fn workflow_runs<'a>(
+        &'a self,
+        _remote: &'a Remote,
+        _sha: &'a str,
+    ) -> Answer<'a, Option<Vec<WorkflowRun>>> {
+        Box::pin(async { Ok(None) })
+    }
+
+    /// The paths of the host's own workflows, without the disabled ones. Empty if the token cannot read them.
+    fn active_workflows<'a>(&'a self, _remote: &'a Remote) -> Answer<'a, Vec<String>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// The checks that the rules of a branch require. In a name, `*` stands for any text.
+    fn required_checks<'a>(&'a self, _remote: &'a Remote, _branch: &'a str) -> Answer<'a, Vec<String>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// Whether [`GitHosts::commit_statuses`] lacks the check runs of GitHub, because the token may not read them.
+    fn hides_checks<'a>(&'a self, _remote: &'a Remote, _sha: &'a str) -> Answer<'a, bool> {
+        Box::pin(async { Ok(false) })
+    }
 
     /// The submitted reviews of a pull request, oldest first. Any reader can write one.
     fn reviews<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Vec<Review>>;
@@ -574,6 +598,30 @@ pub enum MergeResult {
 pub struct CommitStatus {
     pub name: String,
     pub state: SentState,
+    /// Whether a green check has tested nothing.
+    pub is_skipped: bool,
+    /// The [`WorkflowRun::suite`] of a job. The checks of another app of GitHub have a suite too.
+    pub suite: Option<u64>,
+}
+
+impl CommitStatus {
+    #[must_use]
+    pub fn new(name: impl Into<String>, state: SentState) -> CommitStatus {
+        CommitStatus { name: name.into(), state, is_skipped: false, suite: None }
+    }
+}
+
+/// A run of a workflow of GitHub Actions or Gitea Actions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WorkflowRun {
+    /// Groups its jobs. Later runs have greater numbers.
+    pub suite: u64,
+    /// The name of the file without its folder, such as `ci.yml`.
+    pub file: String,
+    /// As in the file, such as `pull_request`.
+    pub event: String,
+    pub state: SentState,
+    pub is_skipped: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

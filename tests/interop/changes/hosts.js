@@ -33,8 +33,8 @@ export function beforeRequest({ double }, pattern, act, parameter) {
 }
 
 /** Starts Gitea, and returns a function like those of `HOSTS`. Each of its calls creates another repository. */
-export async function shareGitea(t) {
-  const gitea = await startGitea(t);
+export async function shareGitea(t, options) {
+  const gitea = await startGitea(t, options);
   const reviewers = { guest: await gitea.user("guest"), ann: await gitea.user("ann") };
   let count = 0;
   return (...rest) => connectGitea({ gitea, reviewers, name: `shop${count++ || ""}` }, ...rest);

@@ -17,7 +17,7 @@ const PROBE_TIMEOUT_MS = 2_000;
 // Gitea refuses to run as root.
 const ACCOUNT = process.getuid() === 0 ? { username: "nobody", uid: 65534, gid: 65534 } : userInfo();
 
-const settings = (folder, port) => `
+const settings = (folder, port, hasActions) => `
 RUN_USER = ${ACCOUNT.username}
 WORK_PATH = ${folder}
 [server]
@@ -42,17 +42,18 @@ ISSUE_INDEXER_TYPE = db
 [cron.update_checker]
 ENABLED = false
 [actions]
-ENABLED = false
+ENABLED = ${hasActions}
+DEFAULT_ACTIONS_URL = self
 [log]
 LEVEL = Warn
 `;
 
 /** Starts Gitea with the administrator `dev`. This takes seconds, so the tests of a file should share it. */
-export async function startGitea(t) {
+export async function startGitea(t, { hasActions = false } = {}) {
   assert.ok(existsSync(PROGRAM), `${PROGRAM} is missing: see "Other software" in docs/internals/testing.md`);
   const [port] = await freePorts(1);
   const gitea = new Gitea(t, port);
-  await gitea.install();
+  await gitea.install(hasActions);
   return gitea;
 }
 
@@ -70,8 +71,8 @@ class Gitea {
     this.url = `http://${HOST}:${port}`;
   }
 
-  async install() {
-    writeFileSync(this.#file, settings(this.#folder, this.port));
+  async install(hasActions) {
+    writeFileSync(this.#file, settings(this.#folder, this.port, hasActions));
     for (const path of [this.#folder, this.#file]) chownSync(path, ACCOUNT.uid, ACCOUNT.gid);
     await this.start();
     const account = ["--username=dev", `--password=${this.password}`, "--email=dev@example.test"];

@@ -8,6 +8,7 @@
 
 import { createHash, generateKeyPairSync, randomUUID, verify } from "node:crypto";
 
+import { ACTIONS_ROUTES, counted, startRun } from "./actions.js";
 import { operation } from "./openapi.js";
 import { pageOfGitHub } from "./pages.js";
 import { refusePush } from "./protection.js";
@@ -29,6 +30,7 @@ const ROUTES = [
   ["POST /repos/{owner}/{repo}/check-runs", ["installation"], createCheck],
   ["PATCH /repos/{owner}/{repo}/check-runs/{check_run_id}", ["installation"], updateCheck],
   ["GET /repos/{owner}/{repo}/commits/{ref}/check-runs", ["token", "installation"], listChecks],
+  ...ACTIONS_ROUTES,
   ...REPOSITORY_ROUTES,
 ].map(([route, accepted, handler]) => ({
   pattern: patternOf(route),
@@ -39,7 +41,7 @@ const ROUTES = [
 
 /** `violations` lists the requests and answers that GitHub's description or its documented limits forbid. */
 export async function startGitHub(t) {
-  const state = { statuses: [], checks: [], owners: [], tokens: new Map() };
+  const state = { statuses: [], checks: [], runs: [], owners: [], tokens: new Map() };
   const github = await serve(t, "/api/v3", (request) => metered(github, request));
   return Object.assign(github, {
     state,
@@ -52,6 +54,10 @@ export async function startGitHub(t) {
     protection: undefined,
     /** With a `Set`, `main` has a merge queue with these numbers. The test merges or removes them. */
     mergeQueue: undefined,
+    /** See actions.js. */
+    hidden: [],
+    disabledWorkflows: [],
+    startRun: (...values) => startRun(github, ...values),
     refusePush: (push) => refusePush(github, push),
     violations: [],
     deliverPush: (change) => deliverPush(github, change),
@@ -185,8 +191,10 @@ function updateCheck({ state }, { repository, check_run_id, body }) {
 function listChecks(github, { repository, ref, query }) {
   const isWanted = (check) => check.repository === repository && [null, check.name].includes(query.get("check_name"));
   const named = github.checks(ref).filter(isWanted);
-  const found = query.get("filter") === "all" ? named : [...new Map(named.map((check) => [check.name, check])).values()];
-  return { total_count: found.length, check_runs: found.map(checkView) };
+  // GitHub removes older checks of a name only within one suite.
+  const latest = new Map(named.map((check) => [`${check.check_suite?.id} ${check.name}`, check]));
+  const found = query.get("filter") === "all" ? named : [...latest.values()];
+  return counted(github, "checks", "check_runs", found.map(checkView), query);
 }
 
 function checkView(check) {

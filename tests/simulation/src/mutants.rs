@@ -8,7 +8,7 @@ use crate::{Args, kinds::Kind, many};
 
 /// The bugs of `bugs.patch` and `git.patch` in `tests/mutants`, each with the faults that reveal it soonest. An
 /// empty list means any mix of faults.
-const BUGS: [(&str, &[Kind]); 28] = [
+const BUGS: [(&str, &[Kind]); 30] = [
     // Log entries are written but not synced.
     ("bug_no_fsync", &[Kind::Power, Kind::PowerAll]),
     // A vote is granted before it is synced to disk.
@@ -61,6 +61,10 @@ const BUGS: [(&str, &[Kind]); 28] = [
     ("bug_git_trusts_early_answer", &[]),
     // A landing merges a head that lacks the tip of its target.
     ("bug_git_lands_untested", &[]),
+    // A landing does not wait for another system that has tested an earlier head.
+    ("bug_git_lands_before_a_known_check", &[]),
+    // A landing does not wait for a workflow of the host that has not begun.
+    ("bug_git_lands_before_a_workflow", &[]),
     // A forced run deploys only what its commit has changed.
     ("bug_git_case_rolls_back_a_part", &[]),
     // A push deploys only what its branch has changed, although the environment has another branch.

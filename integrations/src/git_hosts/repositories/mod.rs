@@ -32,6 +32,7 @@ mod reviews;
 mod rights;
 mod statuses;
 mod trains;
+mod workflows;
 
 use std::{
     collections::BTreeSet,
@@ -46,7 +47,7 @@ use orc_internal::{
         Answer, Comment, CommitInfo, CommitStatus, Delivery, Diff, Draft, GitHosts, Heads, HostError,
         HostKind, Identity, Issue, Labeling, LineComment, Merge, MergeResult, MergeRules, NewReview,
         Proposal, PullRequest, Push, QueueRequest, QueueState, QueueTests, Remote, Review, Right, SentStatus,
-        StatusPlace, Thread, Transfer,
+        StatusPlace, Thread, Transfer, WorkflowRun,
     },
 };
 
@@ -424,7 +425,9 @@ impl GitHosts for Hosts {
             let repository = self.hosted(remote).await?;
             let tests = match repository.service {
                 Service::Gitea => Ok(QueueTests::Statuses(Vec::new())),
-                Service::GitHub => github::queue::tests(&repository, branch).await,
+                Service::GitHub => {
+                    github::queue::required(&repository, branch).await.map(QueueTests::Statuses)
+                }
                 Service::GitLab => trains::tests(&repository, branch).await,
             };
             tests.map_err(|failure| repository.explain(rest::Need::Code, failure))
@@ -458,6 +461,22 @@ impl GitHosts for Hosts {
         pull_request: Option<u64>,
     ) -> Answer<'a, Vec<CommitStatus>> {
         Box::pin(async move { self.hosted(remote).await?.commit_statuses(checked(sha)?, pull_request).await })
+    }
+
+    fn workflow_runs<'a>(&'a self, remote: &'a Remote, sha: &'a str) -> Answer<'a, Option<Vec<WorkflowRun>>> {
+        Box::pin(async move { self.hosted(remote).await?.workflow_runs(checked(sha)?).await })
+    }
+
+    fn active_workflows<'a>(&'a self, remote: &'a Remote) -> Answer<'a, Vec<String>> {
+        Box::pin(async move { self.hosted(remote).await?.active_workflows().await })
+    }
+
+    fn required_checks<'a>(&'a self, remote: &'a Remote, branch: &'a str) -> Answer<'a, Vec<String>> {
+        Box::pin(async move { self.hosted(remote).await?.required_checks(branch).await })
+    }
+
+    fn hides_checks<'a>(&'a self, remote: &'a Remote, sha: &'a str) -> Answer<'a, bool> {
+        Box::pin(async move { self.hosted(remote).await?.hides_checks(checked(sha)?).await })
     }
 
     fn reviews<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Vec<Review>> {

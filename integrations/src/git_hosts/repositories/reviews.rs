@@ -13,6 +13,7 @@ use super::{
     pages::LIST_MAX,
     rest::{Need, Repository, by_host},
     unavailable,
+    workflows::run_in_link,
 };
 use crate::git_hosts::{
     commit::{Commit, Service},
@@ -20,16 +21,8 @@ use crate::git_hosts::{
     host::Failure,
 };
 
-/// A status with its id and, on GitLab, its ref.
-type Listed = (u64, Option<String>, CommitStatus);
-
-#[derive(Deserialize)]
-struct CheckRun {
-    id: u64,
-    name: String,
-    /// Null until the run has ended.
-    conclusion: Option<String>,
-}
+/// A status with its id, and with its ref on GitLab or its suite on GitHub.
+pub(super) type Listed = (u64, Option<String>, CommitStatus);
 
 #[derive(Deserialize)]
 struct ReviewAnswer {
@@ -55,7 +48,7 @@ impl Repository<'_> {
         };
         let mut all = newest(self.listed_statuses(sha, pull_request).await.map_err(explain)?);
         if self.service == Service::GitHub {
-            all.extend(newest(self.check_runs(sha).await.map_err(explain)?));
+            all.extend(newest(self.check_runs(sha).await.map_err(explain)?.unwrap_or_default()));
         }
         Ok(all)
     }
@@ -87,21 +80,6 @@ impl Repository<'_> {
         Ok(all)
     }
 
-    /// A token without the permission gets none, and a commit may have more than a page. GitHub then still calls
-    /// the pull request `unstable`, which prevents its merge.
-    async fn check_runs(&self, sha: &str) -> Result<Vec<Listed>, Failure> {
-        let answer = match self.get(&["commits", sha, "check-runs"], &[("per_page", "100")]).await {
-            Err(Failure::Denied { status: StatusCode::FORBIDDEN, .. }) => return Ok(Vec::new()),
-            answer => answer?,
-        };
-        let runs: Vec<CheckRun> = field(&answer, "check_runs")?;
-        let translate = |CheckRun { id, name, conclusion }| {
-            let state = conclusion.as_deref().map_or(SentState::Pending, state_of);
-            (id, None, CommitStatus { name: first_line(&name), state })
-        };
-        Ok(runs.into_iter().map(translate).collect())
-    }
-
     /// A cut list could lack the item that prevents a merge.
     pub(super) async fn whole_list(&self, url: Url) -> Result<Vec<Value>, Failure> {
         let mut all = Vec::new();
@@ -119,22 +97,34 @@ fn status(service: Service, answer: &Value) -> Result<Listed, Malformed> {
     let [name_field, state_field] = by_host!(service, STATUS_FIELDS);
     let (name, word): (String, String) = (field(answer, name_field)?, field(answer, state_field)?);
     // An optional job of GitLab decides nothing, and may never be started.
-    let state = if answer["allow_failure"] == true { SentState::Green } else { state_of(&word) };
+    let is_optional = answer["allow_failure"] == true;
+    let state = match word.as_str() {
+        _ if is_optional => SentState::Green,
+        // `orc` sends this word for a run without a verdict, and Jenkins for a failed build.
+        "error" if !name.starts_with("orc/") => SentState::Red,
+        word => state_of(word),
+    };
+    let is_skipped = is_skip(&word) || (is_optional && word != "success");
+    let suite = answer["target_url"].as_str().filter(|_| service == Service::Gitea).and_then(run_in_link);
     let reference = answer["ref"].as_str().map(str::to_owned);
-    Ok((field(answer, "id")?, reference, CommitStatus { name: first_line(&name), state }))
+    Ok((field(answer, "id")?, reference, CommitStatus { name: first_line(&name), state, is_skipped, suite }))
+}
+
+pub(super) fn is_skip(word: &str) -> bool {
+    matches!(word, "skipped" | "neutral")
 }
 
 /// An unknown word is never green.
-fn state_of(word: &str) -> SentState {
+pub(super) fn state_of(word: &str) -> SentState {
     match word {
         "success" | "skipped" | "neutral" | "warning" => SentState::Green,
         "failure" | "failed" | "timed_out" | "startup_failure" => SentState::Red,
-        "error" | "canceled" | "cancelled" => SentState::Cancelled,
+        "error" | "canceled" | "cancelled" | "action_required" | "stale" => SentState::Cancelled,
         _ => SentState::Pending,
     }
 }
 
-/// Later statuses have greater ids. Another system's status replaces only one of the same ref.
+/// Later statuses have greater ids. Another system's status replaces only one of the same ref or suite.
 fn newest(mut all: Vec<Listed>) -> Vec<CommitStatus> {
     all.sort_by_key(|(id, _, _)| *id);
     let mut by_name = BTreeMap::new();
@@ -199,6 +189,14 @@ mod tests {
         let all = newest(listed.iter().map(|answer| status(Service::GitLab, answer).unwrap()).collect());
         let states: Vec<_> = all.iter().map(|status| status.state).collect();
         assert_eq!(states, [SentState::Green, SentState::Red, SentState::Green]);
+    }
+
+    #[test]
+    fn an_error_is_a_failure_unless_orc_has_sent_it() {
+        for (name, state) in [("jenkins", SentState::Red), ("orc/ci.yaml (push)", SentState::Cancelled)] {
+            let answer = json!({"id": 1, "context": name, "state": "error"});
+            assert_eq!(status(Service::GitHub, &answer).unwrap().2.state, state);
+        }
     }
 
     #[test]

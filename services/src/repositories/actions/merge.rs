@@ -144,7 +144,7 @@ impl Action<'_> {
             flaw = self.late_veto(number, None).await;
         }
         if matches!(flaw, Ok(None)) {
-            flaw = self.late_failure(number, &subject.commit).await;
+            flaw = self.late_failure(number, &subject.commit, &[]).await;
         }
         let flaw = match flaw {
             Ok(Some(flaw)) => flaw,

@@ -2,6 +2,7 @@
 //! and every action can be repeated. See decision 079.
 
 mod approval;
+mod checks;
 mod issues;
 mod land;
 mod merge;

@@ -9,7 +9,7 @@ use orc_internal::git_host::{
 };
 use orc_workflow::definition::repository::Git;
 
-use super::{Action, Failed, approval::Subject, merge::head_moved};
+use super::{Action, Failed, approval::Subject, checks::Checks, merge::head_moved};
 use crate::repositories::intake::files::{Source, WorkflowFile};
 
 /// An error names at most this many statuses.
@@ -26,7 +26,7 @@ impl Action<'_> {
         tip: &str,
     ) -> Result<(), Failed> {
         let Subject { base, commit, number } = subject;
-        let statuses = self.check_verdicts(subject, proposal).await?;
+        let checks = self.check_verdicts(subject, proposal).await?;
         // The host refuses this merge anyway, and the files cost several calls.
         if proposal.obstacle.is_some() {
             return Ok(());
@@ -40,22 +40,24 @@ impl Action<'_> {
         for path in files {
             let (sha, file) = (commit.clone(), path.to_string());
             let name = StatusPlace { sha, file, reference: None, pull_request: Some(*number) }.context();
-            if statuses.iter().all(|status| status.name != name) {
+            if checks.statuses.iter().all(|status| status.name != name) {
                 return Err(self.untested(*number, &format!("`{name}`")));
             }
+        }
+        let branches = (proposal.request.branch.as_str(), proposal.request.base.as_str());
+        // A workflow that is newer than the base has no run either.
+        let absent = checks.read_absent((self.hosts, &self.remote), base, branches).await?;
+        if let Some(workflow) = absent.iter().find(|workflow| checks.awaits(workflow, &[])) {
+            return Err(self.untested(*number, &format!("`{}`", workflow.file)));
         }
         // The files have taken several calls, and no host compares verdicts in its merge call.
         self.check_verdicts(subject, proposal).await.map(drop)
     }
 
-    async fn check_verdicts(
-        &self,
-        subject: &Subject,
-        proposal: &Proposal,
-    ) -> Result<Vec<CommitStatus>, Failed> {
+    async fn check_verdicts(&self, subject: &Subject, proposal: &Proposal) -> Result<Checks, Failed> {
         let Subject { commit, number, .. } = subject;
-        let statuses = self.hosts.commit_statuses(&self.remote, commit, Some(*number)).await?;
-        if let Some(names) = names_in(&statuses, &[SentState::Red, SentState::Cancelled]) {
+        let checks = Checks::read((self.hosts, &self.remote), commit, Some(*number), &[]).await?;
+        if let Some(names) = names_in(&checks.statuses, &[SentState::Red, SentState::Cancelled]) {
             let fix = "once that is green, retry the run";
             return Err(Failed::new("STATUS_FAILED", format!("#{number} has not passed {names}: {fix}")));
         }
@@ -64,9 +66,9 @@ impl Action<'_> {
         if let Some(head) = head?.filter(|head| head != commit) {
             return Err(head_moved(subject, &head));
         }
-        match names_in(&statuses, &[SentState::Pending]) {
+        match names_in(&checks.statuses, &[SentState::Pending]) {
             Some(names) => Err(self.untested(*number, &names)),
-            None => Ok(statuses),
+            None => Ok(checks),
         }
     }
 
@@ -106,10 +108,15 @@ impl Action<'_> {
     }
 
     /// Describes a red status on the head of a merged pull request.
-    pub(super) async fn late_failure(&self, number: u64, head: &str) -> Result<Option<String>, Failed> {
-        let mut statuses = match self.hosts.commit_statuses(&self.remote, head, Some(number)).await {
+    pub(super) async fn late_failure(
+        &self,
+        number: u64,
+        head: &str,
+        ignored: &[String],
+    ) -> Result<Option<String>, Failed> {
+        let mut statuses = match Checks::read((self.hosts, &self.remote), head, Some(number), ignored).await {
             Err(HostError::Invalid(_) | HostError::NotFound(_)) => Vec::new(),
-            statuses => statuses?,
+            checks => checks?.statuses,
         };
         // After a fast-forward, the runs of the target report on the same commit.
         statuses.retain(|status| StatusPlace::file_of(&status.name, None).is_none());

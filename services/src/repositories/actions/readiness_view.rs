@@ -60,7 +60,10 @@ impl Repositories {
         view: &mut ChangeReadiness,
     ) -> Result<bool, RepositoryError> {
         let (hosts, remote) = (&**self.hosts()?, self.polling_remote(repository).await?);
-        let statuses = hosts.commit_statuses(&remote, &subject.commit, Some(subject.number)).await?;
+        let statuses =
+            super::checks::Checks::read((hosts, &remote), &subject.commit, Some(subject.number), &[])
+                .await?
+                .statuses;
         view.statuses = worst_first(&statuses);
         let reviews = hosts.reviews(&remote, subject.number).await?;
         let mut verdicts = in_force(&reviews, ReviewVerdict::ChangesRequested);
@@ -124,7 +127,7 @@ mod tests {
 
     #[test]
     fn a_red_status_is_shown_among_any_number_of_green_ones() {
-        let status = |state| CommitStatus { name: "test".to_owned(), state };
+        let status = |state| CommitStatus::new("test", state);
         let mut statuses = vec![status(SentState::Green); STATUSES_MAX];
         statuses.push(status(SentState::Red));
         let shown = worst_first(&statuses);

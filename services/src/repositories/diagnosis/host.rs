@@ -45,6 +45,33 @@ impl Host<'_> {
         }
     }
 
+    /// A landing must see all results of the host's own CI.
+    pub(super) async fn check_results(&self, sha: &str, findings: &mut Findings) {
+        if !self.files.lands() || self.remote.kind != HostKind::GitHub {
+            return;
+        }
+        let fix = "use an app that may read Checks and Actions, or a token with the scope `repo`";
+        match (
+            self.hosts.hides_checks(self.remote, sha).await,
+            self.hosts.workflow_runs(self.remote, sha).await,
+        ) {
+            (Err(error), _) | (_, Err(error)) => findings.refused("checks", &error),
+            (Ok(true), _) => {
+                let message = "the token cannot read check runs, so the agent may not hear of a red one, and no pull \
+                    request enters the host's merge queue";
+                findings.warn("checks", message, fix);
+            }
+            (Ok(false), Ok(None)) => {
+                let message = "the token cannot read the runs of workflows, so a landing does not wait for one that \
+                    has not begun";
+                findings.warn("checks", message, fix);
+            }
+            (Ok(false), Ok(Some(_))) => {
+                findings.pass("checks", "the token may read checks and the runs of workflows")
+            }
+        }
+    }
+
     pub(super) async fn check_token(&self, findings: &mut Findings) {
         let (hosts, remote, actions) = (self.hosts, self.remote, &self.files.actions);
         let writes_code = self.files.proposes() || actions.contains(MERGE);

@@ -14,7 +14,7 @@ use orc_internal::{
         Answer, Change, Comment, CommitInfo, CommitStatus, Delivery, Diff, Draft, GitHosts, Heads, HostError,
         HostKind, Identity, Issue, Labeling, LineComment, Merge, MergeResult, MergeRules, Proposal,
         PullRequest, Push, QueueRequest, QueueState, Remote, Review, SentState, SentStatus, StatusPlace,
-        Thread, Transfer,
+        Thread, Transfer, WorkflowRun,
     },
 };
 use tokio::time::sleep;
@@ -24,7 +24,7 @@ use super::{
     forum::{BOT, COMMANDS, ISSUES, LABEL, STRANGER, WRITERS, number_of, shown},
     git::{BRANCHES, FORKED, Id, MAIN, SKIP_MARK, of_sha, sha},
     lagging::Read,
-    landings::is_tidy,
+    landings::WORKFLOW,
     repository::{Event, LATE_MAX, Pull, Repository, State, Status},
 };
 use crate::system::elapsed;
@@ -574,13 +574,22 @@ impl GitHosts for Host {
     ) -> Answer<'a, Vec<CommitStatus>> {
         self.answer(remote, move |request| {
             let commit = request.find(sha).map_err(|_| outage())?;
-            let is_green = is_tidy(&request.repository.commits.0[commit].files);
-            let lint = ("lint", if is_green { SentState::Green } else { SentState::Red });
             let tests = request.repository.status(commit, File::Ci.path(), true);
-            let tests = tests.map(|status| ("orc/ci.yaml (pull request)", sent_state(status)));
-            let all = tests.into_iter().chain([lint]);
-            Ok(all.map(|(name, state)| CommitStatus { name: name.to_owned(), state }).collect())
+            let tests =
+                tests.map(|status| CommitStatus::new("orc/ci.yaml (pull request)", sent_state(status)));
+            Ok(tests.into_iter().chain(request.repository.lint_status(commit)).collect())
         })
+    }
+
+    fn workflow_runs<'a>(&'a self, remote: &'a Remote, sha: &'a str) -> Answer<'a, Option<Vec<WorkflowRun>>> {
+        self.answer(remote, move |request| {
+            let run = request.find(sha).ok().and_then(|commit| request.repository.lint_run(commit));
+            Ok(request.repository.has_workflows().then(|| Vec::from_iter(run)))
+        })
+    }
+
+    fn active_workflows<'a>(&'a self, remote: &'a Remote) -> Answer<'a, Vec<String>> {
+        self.answer(remote, |_| Ok(vec![WORKFLOW.to_owned()]))
     }
 
     fn host_queue<'a>(&'a self, _: &'a Remote, _: u64, _: QueueRequest<'a>) -> Answer<'a, QueueState> {

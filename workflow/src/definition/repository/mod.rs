@@ -3,6 +3,7 @@
 
 mod changes;
 mod git;
+mod host_workflow;
 mod reviews;
 
 use std::{collections::BTreeMap, path::Path, time::Duration};
@@ -23,6 +24,7 @@ use super::{
 pub use changes::ChangeTrigger;
 pub(super) use changes::read as read_triggers;
 pub use git::Git;
+pub use host_workflow::HostTriggers;
 
 /// The folder of a repository that holds its workflows.
 pub const FOLDER: &str = ".orc";

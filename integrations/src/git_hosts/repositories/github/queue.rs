@@ -1,6 +1,6 @@
 //! GitHub's merge queue, which only GraphQL can reach, and the statuses that it waits for.
 
-use orc_internal::git_host::{QueueRequest, QueueState, QueueTests};
+use orc_internal::git_host::{QueueRequest, QueueState};
 use serde_json::{Value, json};
 
 use super::{
@@ -53,13 +53,13 @@ fn failure_in(answer: &Value) -> Option<String> {
 }
 
 /// A branch can require statuses in its protection and in rulesets.
-pub(in crate::git_hosts::repositories) async fn tests(
+pub(in crate::git_hosts::repositories) async fn required(
     repository: &Repository<'_>,
     branch: &str,
-) -> Result<QueueTests, Failure> {
+) -> Result<Vec<String>, Failure> {
     let about = repository.get(&["branches", branch], &[]).await?;
     let rules = repository.rulesets(branch).await?;
-    Ok(QueueTests::Statuses(required_names(&about, &rules)))
+    Ok(required_names(&about, &rules))
 }
 
 fn required_names(branch: &Value, rules: &[Value]) -> Vec<String> {

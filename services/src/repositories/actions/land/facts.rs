@@ -10,7 +10,10 @@ use orc_internal::git_host::{
 use serde::{Deserialize, de::IgnoredAny};
 
 use super::{
-    super::HOST_REFUSED,
+    super::{
+        HOST_REFUSED,
+        checks::{Checks, HostWorkflow},
+    },
     reviewers::Progress,
     step::{Chore, Decided, Discussion, Query, Queue, Step, fail},
     talk::Talk,
@@ -23,6 +26,7 @@ pub(super) struct Facts {
     /// The run of the step, which holds the place in the queue.
     pub(super) run: Option<RunId>,
     pub(super) method: Option<MergeMethod>,
+    pub(super) patterns: CheckPatterns,
     pub(super) host: HostKind,
     /// In milliseconds since 1970.
     pub(super) now: u64,
@@ -91,6 +95,14 @@ pub(super) struct Change {
     pub(super) dropped: Option<String>,
 }
 
+/// The argument `checks`.
+#[derive(Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct CheckPatterns {
+    pub(super) require: Vec<String>,
+    pub(super) ignore: Vec<String>,
+}
+
 /// The worker's answer to the last order.
 #[derive(Default)]
 pub(super) struct Report {
@@ -106,7 +118,16 @@ pub(super) struct Known {
     /// Whether the first commit contains the second. The error says that the host lacks the first.
     pub(super) ancestry: BTreeMap<(String, String), Result<bool, String>>,
     /// By commit.
-    pub(super) statuses: BTreeMap<String, Vec<CommitStatus>>,
+    pub(super) checks: BTreeMap<String, Checks>,
+    /// The workflows of the target that the pull request has not started on its head.
+    pub(super) absent: Option<Vec<HostWorkflow>>,
+    /// The checks that the host requires.
+    pub(super) required: Option<Vec<String>>,
+    /// The patterns that the landing's file ignores at the tip, which may be newer than its run.
+    pub(super) waivers: Option<Vec<String>>,
+    /// The first parent of the commit that a command approves.
+    pub(super) parent: Option<Option<String>>,
+    pub(super) hides_checks: Option<bool>,
     /// The workflow files of a commit that the pull request starts.
     pub(super) tests: BTreeMap<String, Vec<Text>>,
     /// The errors of the runs behind the head's red statuses.
@@ -144,7 +165,7 @@ pub(super) struct Known {
     pub(super) tip_now: Option<Option<String>>,
     /// That of the commit which has merged the pull request.
     pub(super) first_parent: Option<Option<String>>,
-    /// Each of these describes what has arrived during the merge.
+    /// Each of these describes an objection that has arrived during the merge.
     pub(super) late_push: Option<Option<String>>,
     pub(super) late_veto: Option<Option<String>>,
     pub(super) late_failure: Option<Option<String>>,
@@ -193,7 +214,11 @@ impl Facts {
     }
 
     pub(super) fn statuses(&self, sha: &str) -> Decided<&[CommitStatus]> {
-        Ok(need(self.known.statuses.get(sha), Query::Statuses(sha.to_owned()))?)
+        Ok(&self.checks(sha)?.statuses)
+    }
+
+    pub(super) fn checks(&self, sha: &str) -> Decided<&Checks> {
+        need(self.known.checks.get(sha), Query::Checks(sha.to_owned()))
     }
 
     pub(super) fn tests(&self, sha: &str) -> Decided<&[Text]> {

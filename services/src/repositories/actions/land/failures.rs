@@ -16,7 +16,7 @@ impl Landing<'_> {
     /// Each error begins with an empty line.
     pub(super) async fn errors(&self) -> Result<String, Failed> {
         let (head, number, mut text) = (&self.facts.head, self.number(), String::new());
-        let statuses = self.facts.known.statuses.get(head).map_or(&[][..], Vec::as_slice);
+        let statuses = self.facts.known.checks.get(head).map_or(&[][..], |checks| &checks.statuses);
         for file in red_files(statuses, number) {
             let place = StatusPlace { sha: head.clone(), file, reference: None, pull_request: Some(number) };
             let sent = self.action.hosts.statuses(&self.action.remote, &place).await;

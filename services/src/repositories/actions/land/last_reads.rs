@@ -55,7 +55,7 @@ impl Landing<'_> {
                 return Err(changed("discussion"));
             }
         }
-        let statuses = action.hosts.commit_statuses(&action.remote, head, Some(number)).await?;
+        let statuses = self.read_checks(head).await?.statuses;
         let is_green = statuses.iter().all(|status| status.state == SentState::Green);
         if is_green { Ok(()) } else { Err(changed("status")) }
     }

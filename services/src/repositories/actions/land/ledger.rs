@@ -20,6 +20,8 @@ const LEDGER_END: &str = " -->";
 const BYTES_MAX: usize = 20_000;
 /// A pull request whose tests take longer no longer delays the others.
 pub(super) const PLACE_MS: u64 = 3_600_000;
+/// Each of these costs several calls to the host before a merge.
+const PAST_HEADS_MAX: usize = 4;
 const KEY_PURPOSE: &str = "landings";
 /// A waiting landing signs its ledger again within this time after a rotation of the cluster's key.
 const RETIRED_KEY_MS: u64 = 24 * 3_600_000;
@@ -48,6 +50,9 @@ pub(super) struct Ledger {
     pub(super) folder: Folder,
     /// The commit to review, and then its clean merges with the target. An approval of one counts for all.
     pub(super) heads: Vec<String>,
+    /// The first head of the pull request, and its latest ones. Their checks are expected of the next head.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) past_heads: Vec<String>,
     /// Whether a person has pushed the first of `heads`.
     pub(super) is_adopted: bool,
     /// Whether the audit log has the approval of `heads`.
@@ -225,6 +230,7 @@ impl Ledger {
             previous,
             heads: vec![commit.to_owned()],
             base: base.to_owned(),
+            past_heads: self.past_heads,
             seen: self.seen,
             failed: self.failed,
             ..Ledger::default()
@@ -243,6 +249,15 @@ impl Ledger {
     pub(super) fn next_entry(&self, run: RunId, now: u64) -> Entry {
         let has_merged = self.heads.len() > 1 || self.update.is_some();
         self.entry.filter(|own| has_merged && own.run == run).unwrap_or(Entry { run, until: now + PLACE_MS })
+    }
+
+    pub(super) fn remember(&mut self, head: &str) {
+        if self.past_heads.iter().all(|known| known != head) {
+            self.past_heads.push(head.to_owned());
+        }
+        if self.past_heads.len() > PAST_HEADS_MAX {
+            self.past_heads.remove(1);
+        }
     }
 
     /// A person's commit needs a review of its own.

@@ -32,7 +32,7 @@
 //!
 //! - The ledger lists a commit before that commit is pushed, so no attempt takes its own push for a person's.
 //! - An approval counts for [`Ledger::heads`]: the reviewed commit, and its clean merges with the target.
-//! - Only a green head that contains the tip is merged, unless the host's queue tests the merge itself.
+//! - Only a head that has passed each expected check is merged. It contains the tip, unless the host's queue tests that.
 //! - An attempt may be lost after any request, so each step can be repeated.
 //!
 //! The host may answer from a server that lags, lose the answer to a write, and accept a person's action between any
@@ -71,7 +71,7 @@ use tokio::sync::OnceCell;
 
 use super::{Action, BuiltCommit, Failed, WorkerReport};
 use crate::repositories::{intake::files::WorkflowFile, is_insider, reference};
-use facts::{Change, Facts};
+use facts::{Change, CheckPatterns, Facts};
 use ledger::{Ledger, Signer};
 use notes::Note;
 use step::Step;
@@ -88,6 +88,8 @@ pub(super) struct Arguments {
     body: String,
     branch: Option<String>,
     method: Option<MergeMethod>,
+    #[serde(default)]
+    checks: CheckPatterns,
 }
 
 /// One attempt.

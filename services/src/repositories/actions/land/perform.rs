@@ -59,7 +59,7 @@ impl Landing<'_> {
             Act::Save(state) => self.save(&state).await.map(Continue),
             Act::UpdateFork => self.update_fork().await.map(Continue),
             Act::HandOver { is_train } => self.hand_over(is_train).await.map(Continue),
-            Act::Merge(method) => self.merge(method).await.map(Continue),
+            Act::Merge { method, is_waived } => self.merge(method, is_waived).await.map(Continue),
             Act::Order(order) => {
                 let author = action.hosts.author(&action.remote).await?;
                 Ok(Break(json!({CommitOrder::OUTPUT: CommitOrder { author, ..*order }})))
@@ -161,12 +161,13 @@ impl Landing<'_> {
         Ok(())
     }
 
-    async fn merge(&mut self, method: MergeMethod) -> Result<(), Failed> {
+    async fn merge(&mut self, method: MergeMethod, is_waived: bool) -> Result<(), Failed> {
         self.check_before_merge().await?;
         let (Action { hosts, remote, .. }, Facts { head, tip, .. }) = (self.action, &self.facts);
-        let result = hosts
-            .merge(remote, Merge { proposal: self.proposal(), commit: head, parent: tip, method })
-            .await?;
+        let mut proposal = self.proposal().clone();
+        proposal.obstacle.take_if(|_| is_waived);
+        let result =
+            hosts.merge(remote, Merge { proposal: &proposal, commit: head, parent: tip, method }).await?;
         if result != MergeResult::Merged {
             self.facts.answers.refusals.push(result);
             return Ok(());
@@ -180,7 +181,7 @@ impl Landing<'_> {
         let commit =
             commit.ok_or_else(|| Failed::new(HOST_UNAVAILABLE, "the host has not finished the merge"))?;
         self.facts.answers.merged_as = Some(commit);
-        // The next decision looks for what has arrived since these reads.
+        // The next decision looks for objections that have arrived since these reads.
         self.facts.known = Known::default();
         Ok(())
     }

@@ -2,16 +2,19 @@
 
 use std::collections::BTreeSet;
 
+use orc_api::repo_actions::{HOST_UNAVAILABLE, LAND};
 use orc_domain::RunId;
 use orc_internal::git_host::{HostError, QueueRequest, Thread};
+use orc_internal::json_text;
+use serde_json::Value;
 use tokio::time::sleep;
 
 use super::{
-    super::{Action, Failed, readiness::tests_among, target::HOST_LAG},
+    super::{Action, Failed, checks::Checks, readiness::tests_among, target::HOST_LAG},
     Landing,
-    facts::{Command, Request},
+    facts::{Command, Facts, Request},
     ledger::{Entry, Ledger},
-    step::{Aftermath, Discussion, Query, Queue},
+    step::{Aftermath, Discussion, Expected, Query, Queue},
     talk::Talk,
 };
 use crate::repositories::intake::files::WorkflowFile;
@@ -31,10 +34,9 @@ impl Landing<'_> {
                 };
                 self.facts.known.ancestry.insert((sha, ancestor), answer);
             }
-            Query::Statuses(sha) => {
-                let number = (sha == self.facts.head).then(|| self.number());
-                let statuses = hosts.commit_statuses(remote, &sha, number).await?;
-                self.facts.known.statuses.insert(sha, statuses);
+            Query::Checks(sha) => {
+                let checks = self.read_checks(&sha).await?;
+                self.facts.known.checks.insert(sha, checks);
             }
             Query::Tests(sha) => {
                 let paths = match sha == self.facts.tip {
@@ -46,9 +48,41 @@ impl Landing<'_> {
             Query::Errors => self.facts.known.errors = Some(self.errors().await?),
             Query::Publishable => self.facts.known.publishable = Some(action.check_publishable().await?),
             Query::Settled => self.facts.known.is_settled = Some(self.settle().await?),
+            Query::Expected(query) => self.read_expected(query).await?,
             Query::Discussion(query) => self.read_discussion(query, ledger).await?,
             Query::Queue(query) => self.read_queue(query).await?,
             Query::Aftermath(query) => self.read_aftermath(query).await?,
+        }
+        Ok(())
+    }
+
+    pub(super) async fn read_checks(&self, sha: &str) -> Result<Checks, HostError> {
+        let number = (sha == self.facts.head).then(|| self.number());
+        Checks::read((self.action.hosts, &self.action.remote), sha, number, &self.facts.patterns.ignore).await
+    }
+
+    async fn read_expected(&mut self, query: Expected) -> Result<(), Failed> {
+        let Action { hosts, remote, git, .. } = self.action;
+        let Facts { branch, head, target, tip, known, .. } = &mut self.facts;
+        match query {
+            Expected::Absent => {
+                let absent = known.checks[head].read_absent((*hosts, remote), tip, (branch, target)).await;
+                known.absent = Some(absent.map_err(|error| match error {
+                    // Git shows a new commit before the host's API has it.
+                    HostError::NotFound(message) => Failed::new(HOST_UNAVAILABLE, message),
+                    other => other.into(),
+                })?);
+            }
+            Expected::Required => known.required = Some(hosts.required_checks(remote, target).await?),
+            Expected::Parent(commit) => known.parent = Some(hosts.first_parent(remote, &commit).await?),
+            Expected::HidesChecks => known.hides_checks = Some(hosts.hides_checks(remote, head).await?),
+            Expected::Waivers => {
+                let own = self.tip_files().await?.iter().find(|file| file.path == git.path);
+                let source =
+                    own.and_then(|file| file.compiled.as_ref().ok()).map(|file| &file.definition.source);
+                let source = source.and_then(|source| json_text::parse_stored(source.as_str()).ok());
+                self.facts.known.waivers = Some(ignored_in(&source.unwrap_or_default()));
+            }
         }
         Ok(())
     }
@@ -122,7 +156,8 @@ impl Landing<'_> {
                 known.late_veto = Some(action.late_veto(request.number, own).await?);
             }
             Aftermath::Failure => {
-                known.late_failure = Some(action.late_failure(request.number, &request.sha).await?);
+                let ignored = &self.facts.patterns.ignore;
+                known.late_failure = Some(action.late_failure(request.number, &request.sha, ignored).await?);
             }
         }
         Ok(())
@@ -188,6 +223,19 @@ impl Landing<'_> {
 impl Action<'_> {
     fn is_live(&self, run: RunId) -> bool {
         self.cluster.run(&run).is_some_and(|run| run.ended_at.is_none())
+    }
+}
+
+/// The `checks.ignore` of all landings in a part of a workflow file.
+fn ignored_in(source: &Value) -> Vec<String> {
+    match source {
+        Value::Object(_) if source["action"] == LAND => {
+            let patterns = source["with"]["checks"]["ignore"].as_array().into_iter().flatten();
+            patterns.filter_map(Value::as_str).map(str::to_owned).collect()
+        }
+        Value::Object(fields) => fields.values().flat_map(ignored_in).collect(),
+        Value::Array(items) => items.iter().flat_map(ignored_in).collect(),
+        _ => Vec::new(),
     }
 }
 

@@ -104,6 +104,7 @@ impl Action<'_> {
             round,
             run: self.runs.first().map(|run| run.id),
             method: arguments.method,
+            patterns: arguments.checks.clone(),
             host: self.remote.kind,
             now: self.cluster.now().0,
             listed: open.iter().find(|request| request.branch == branch).map(|request| request.number),

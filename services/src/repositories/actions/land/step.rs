@@ -21,14 +21,25 @@ pub(super) enum Step {
 #[derive(Debug)]
 pub(super) enum Query {
     Ancestry { sha: String, ancestor: String },
-    Statuses(String),
+    Checks(String),
     Tests(String),
     Errors,
     Publishable,
     Settled,
+    Expected(Expected),
     Discussion(Discussion),
     Queue(Queue),
     Aftermath(Aftermath),
+}
+
+/// The reads that tell which checks a head needs.
+#[derive(Debug)]
+pub(super) enum Expected {
+    Absent,
+    Required,
+    Waivers,
+    Parent(String),
+    HidesChecks,
 }
 
 #[derive(Debug)]
@@ -88,7 +99,11 @@ pub(super) enum Act {
     HandOver {
         is_train: bool,
     },
-    Merge(MergeMethod),
+    /// `is_waived` tells that the host's only objection is a check that the step ignores.
+    Merge {
+        method: MergeMethod,
+        is_waived: bool,
+    },
     /// Asks the worker for a commit. Its next call has the result.
     Order(Box<CommitOrder>),
     /// Pushes the worker's commit unless the branch has it, and opens the pull request.

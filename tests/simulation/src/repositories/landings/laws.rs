@@ -83,6 +83,8 @@ impl Laws<'_> {
             "no commit with this tree had passed"
         );
         ensure!(is_tidy(files), "the other CI system has found it red");
+        let linted_at = self.repository.linted_at(landing.head);
+        ensure!(linted_at.is_some_and(|at| at <= landing.at), "the other CI system had no result yet");
         Ok(())
     }
 

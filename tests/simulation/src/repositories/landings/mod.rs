@@ -1,6 +1,7 @@
 //! Simulates repositories in which `repo.land` merges the pull requests of agents and of people, and checks law 12.
 
 mod laws;
+mod lint;
 mod people;
 mod project;
 mod worker;
@@ -24,9 +25,9 @@ use crate::{
     script,
     session::{Scripts, SessionWorker},
 };
+pub use lint::WORKFLOW;
 use people::People;
 use project::Task;
-pub use project::is_tidy;
 
 /// One history for each host and each set of merge methods.
 pub const COUNT: usize = 8;

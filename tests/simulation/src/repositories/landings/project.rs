@@ -55,6 +55,7 @@ pub fn first_files() -> Changes {
         (File::Ci.path(), CI),
         (".orc/land.yaml", include_str!("land.yaml")),
         (".orc/queue.yaml", QUEUE),
+        (super::WORKFLOW, "on: pull_request"),
         (SHARED, "first"),
         (LIBRARY, "first"),
     ];

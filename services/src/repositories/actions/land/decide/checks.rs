@@ -1,17 +1,61 @@
-//! Decides whether the head of a landing has all results that it needs.
+//! Decides whether the head of a landing has all results that it needs. A commit without statuses looks green, although
+//! its tests may only be late, so time never replaces a result. See decision 116.
 
 use orc_internal::git_host::StatusPlace;
 
 use super::{
-    super::{facts::Facts, step::Decided},
+    super::{
+        super::checks::{Checks, is_among},
+        facts::{Facts, Request, need},
+        step::{Decided, Expected, Query},
+    },
     Decider,
 };
 use crate::repositories::is_of_agent;
 
+pub(super) enum Missing {
+    /// The status of a `pullRequest` file.
+    Own(String),
+    /// A check that the host's rules or the step's `checks` require.
+    Required(String),
+    /// A check that another system has given an earlier head.
+    Earlier(String),
+    /// The file of a workflow of the host.
+    Workflow(String),
+    AnyResult,
+    AnyPass,
+}
+
 impl Decider<'_> {
-    /// Says which result the head lacks. A commit without statuses looks green, although its delivery may only be
-    /// late. `is_current` tells whether the head contains the tip.
-    pub(super) fn missing_result(&self, is_current: bool) -> Decided<Option<String>> {
+    /// All present checks are green. `is_current` tells whether the head contains the tip.
+    pub(super) fn missing_result(&self, is_current: bool) -> Decided<Option<Missing>> {
+        let (facts @ Facts { known, patterns, .. }, ask) = (self.facts, Query::Expected);
+        let checks = facts.checks(&facts.head)?;
+        let lacks = |name: &str| checks.statuses.iter().all(|status| status.name != name);
+        let mut missing = Vec::from_iter(
+            self.own_statuses(is_current)?.into_iter().filter(|name| lacks(name)).map(Missing::Own),
+        );
+        let required =
+            need(known.required.as_ref(), ask(Expected::Required))?.iter().chain(&patterns.require);
+        missing.extend(required.filter(|pattern| !checks.has(pattern)).cloned().map(Missing::Required));
+        let earlier = self.earlier_checks()?;
+        let names = earlier.iter().flat_map(|checks| checks.foreign_names());
+        missing.extend(names.filter(|name| lacks(name)).map(|name| Missing::Earlier(name.to_owned())));
+        let absent = need(known.absent.as_ref(), ask(Expected::Absent))?.iter();
+        let awaited = absent.filter(|workflow| checks.awaits(workflow, &earlier));
+        missing.extend(awaited.map(|workflow| Missing::Workflow(workflow.file.clone())));
+
+        let waivers = need(known.waivers.as_ref(), ask(Expected::Waivers))?;
+        let is_waived = |name| is_among(&patterns.ignore, name) || is_among(waivers, name);
+        let first = missing.iter().position(|missing| !missing.name().is_some_and(is_waived));
+        Ok(match first {
+            Some(place) => Some(missing.swap_remove(place)),
+            None if checks.statuses.is_empty() => Some(Missing::AnyResult),
+            None => (!checks.has_pass()).then_some(Missing::AnyPass),
+        })
+    }
+
+    fn own_statuses(&self, is_current: bool) -> Decided<Vec<String>> {
         let facts @ Facts { head, tip, .. } = self.facts;
         let mut files = facts.tests(tip)?.to_vec();
         if !is_of_agent(&self.proposal.request) {
@@ -23,27 +67,76 @@ impl Decider<'_> {
             let earlier = facts.tests(if self.ledger.base.is_empty() { head } else { &self.ledger.base })?;
             files.retain(|path| earlier.contains(path));
         }
-        let mut expected: Vec<String> = files.iter().map(|path| self.status_of(path)).collect();
-        // Each other system that has tested the reviewed commit must also test its merge.
-        if let Some(reviewed) = self.ledger.heads.first().filter(|reviewed| *reviewed != head) {
-            let names = facts.statuses(reviewed)?.iter().map(|status| status.name.clone());
-            expected.extend(names.filter(|name| !name.starts_with("orc/")));
+        Ok(files.iter().map(|path| self.status_of(path)).collect())
+    }
+
+    /// The checks of the earlier heads that the landing knows.
+    fn earlier_checks(&self) -> Decided<Vec<&Checks>> {
+        let facts @ Facts { head, tip, .. } = self.facts;
+        let reviewed = self.ledger.heads.first();
+        let mut commits = Vec::from_iter(reviewed.filter(|reviewed| *reviewed != head));
+        for past in self.ledger.past_heads.iter().filter(|past| *past != head && Some(*past) != reviewed) {
+            // The host may have deleted a commit that a forced push has dropped.
+            if facts.may_contain(past, head)?.is_some() {
+                commits.push(past);
+            }
         }
-        let statuses = facts.statuses(head)?;
-        Ok(match expected.iter().find(|name| statuses.iter().all(|status| status.name != **name)) {
-            Some(name) => Some(format!("it has no result of `{name}` yet")),
-            None if statuses.is_empty() => Some(
-                "no test has reported a result. If the repository has no CI, add a file with the trigger \
-                 `pullRequest`, or merge by hand"
-                    .to_owned(),
-            ),
-            None => None,
-        })
+        // No ledger has followed a person's pull request before its command.
+        if let Request::Command(command) = &facts.request
+            && let Some(parent) =
+                need(facts.known.parent.as_ref(), Query::Expected(Expected::Parent(command.commit.clone())))?
+            && !facts.contains(tip, parent)?
+        {
+            commits.push(parent);
+        }
+        commits.into_iter().map(|commit| facts.checks(commit)).collect()
+    }
+
+    pub(super) fn hides_checks(&self) -> Decided<bool> {
+        need(self.facts.known.hides_checks, Query::Expected(Expected::HidesChecks))
     }
 
     /// The name of the status that a `pullRequest` file sets.
     pub(super) fn status_of(&self, path: &str) -> String {
         let (sha, file) = (self.facts.head.clone(), path.to_owned());
         StatusPlace { sha, file, reference: None, pull_request: Some(self.number()) }.context()
+    }
+}
+
+impl Missing {
+    fn name(&self) -> Option<&str> {
+        match self {
+            Missing::Own(name)
+            | Missing::Required(name)
+            | Missing::Earlier(name)
+            | Missing::Workflow(name) => Some(name),
+            Missing::AnyResult | Missing::AnyPass => None,
+        }
+    }
+
+    /// Follows "because".
+    pub(super) fn describe(&self, target: &str) -> String {
+        let waiver =
+            format!("If none will come, add that name to `checks.ignore` of `repo.land` on {target}");
+        match self {
+            Missing::Own(name) => format!("it has no result of `{name}` yet"),
+            Missing::Required(name) => format!("it has no result of `{name}` yet, which is required"),
+            Missing::Earlier(name) => format!(
+                "it has no result of `{name}` yet, which an earlier commit had. That system may be slow, or may test \
+                 a pull request only once. {waiver}"
+            ),
+            Missing::Workflow(name) => format!(
+                "it has no result of `{name}` yet. The host does not start a workflow for a commit whose message has \
+                 a mark such as [skip ci], or that removes its file. {waiver}"
+            ),
+            Missing::AnyResult => {
+                "no test has reported a result. If the repository has no CI, add a file with the \
+                trigger `pullRequest`, or merge by hand"
+                    .to_owned()
+            }
+            Missing::AnyPass => {
+                "all its checks were skipped, so nothing has tested it: merge it by hand".to_owned()
+            }
+        }
     }
 }

@@ -11,6 +11,8 @@ use super::{
 };
 
 const IN_HOST_QUEUE: &str = "it is in the host's merge queue";
+const HIDDEN_CHECKS: &str = "the token cannot read its checks, and the host's queue would take it with a red one: use \
+    an app with the permission Checks, or a token with the scope `repo`";
 
 /// Who tests the merge with the target, and who merges.
 #[derive(Debug, PartialEq, Eq)]
@@ -39,6 +41,10 @@ impl Decider<'_> {
 
     pub(super) fn hand_over(&mut self, route: &Route) -> Decided {
         let Some(state) = &self.facts.answers.hand_over else {
+            // Unlike a merge of the step, the queue accepts a red check that is not required.
+            if self.hides_checks()? {
+                return Ok(self.leave(HIDDEN_CHECKS));
+            }
             let is_train = matches!(route, Route::Train { .. });
             if is_train {
                 self.expect_merge()?;

@@ -86,6 +86,10 @@ impl Decider<'_> {
         if head.is_empty() {
             return Err(self.leave("its branch is deleted: restore it, or close the pull request").into());
         }
+        if self.ledger.past_heads.is_empty() && !self.ledger.commit.is_empty() {
+            self.ledger.past_heads.push(self.ledger.commit.clone());
+        }
+        self.ledger.remember(head);
         self.notice_forced_push(round)?;
         if self.ledger.needs_reset() || !self.ledger.has_pushed(&self.facts.round, head) {
             return Ok(Phase::Publishing);

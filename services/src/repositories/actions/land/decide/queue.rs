@@ -16,6 +16,7 @@ use super::{
         step::{Act, Decided, Ending, Query, Queue, order},
     },
     Decider, TIP_MOVED, UPDATING,
+    checks::Missing,
     host_queue::Route,
     publish::check_base,
 };
@@ -42,7 +43,7 @@ impl Decider<'_> {
         }
         let statuses = facts.statuses(head)?;
         if let Some(names) = names_in(statuses, &[SentState::Cancelled]) {
-            return Ok(self.leave(format!("{names} has ended without a verdict: run it again")));
+            return Ok(self.leave(format!("{names} has ended without a verdict: run it again, or give it the approval or action that it asks for")));
         }
         if let Some(names) = names_in(statuses, &[SentState::Pending]) {
             return Ok(Act::Wait(format!("it has no result of {names} yet")));
@@ -57,8 +58,11 @@ impl Decider<'_> {
         if !is_current && route != Route::Host {
             return self.update();
         }
-        if let Some(cause) = self.missing_result(is_current)? {
-            return Ok(Act::Wait(cause));
+        match self.missing_result(is_current)? {
+            // The workflow may be newer than the head, or a conflict may keep it from starting.
+            Some(Missing::Workflow(_)) if !is_current => return self.update(),
+            Some(missing) => return Ok(Act::Wait(missing.describe(&facts.target))),
+            None => {}
         }
         if route == Route::Own { self.merge() } else { self.hand_over(&route) }
     }
@@ -172,7 +176,11 @@ impl Decider<'_> {
             }
             self.expect_merge()?;
         }
-        Ok(Act::Merge(method))
+        // GitHub uses this word for any check that is neither green nor required.
+        let is_waived = self.proposal.obstacle.as_deref() == Some("unstable")
+            && facts.checks(&facts.head)?.has_waiver
+            && !self.hides_checks()?;
+        Ok(Act::Merge { method, is_waived })
     }
 
     /// A fast-forward is also refused if it loses a race.

@@ -5,11 +5,13 @@ use orc_internal::git_host::{
     CommitStatus, HostKind, MergeMethod, MergeResult, MergeRules, PullRequest, QueueState, QueueTests,
     ReviewVerdict, SentState,
 };
+use orc_workflow::definition::repository::HostTriggers;
 use serde::de::IgnoredAny;
 
 use super::{
     super::{
-        facts::{Answers, Change, Command, Known, Report},
+        super::checks::{Checks, HostWorkflow, tests::run},
+        facts::{Answers, Change, CheckPatterns, Command, Known, Report},
         reviewers::Progress,
         step::Query,
         talk::tests::{HEAD, review, talk},
@@ -53,6 +55,7 @@ fn published() -> Case {
         round: "first".into(),
         run: Some(RunId(uuid::Uuid::from_u128(1))),
         method: None,
+        patterns: CheckPatterns::default(),
         host: HostKind::Gitea,
         now: 0,
         branch: request.branch.clone(),
@@ -81,6 +84,11 @@ fn quiet_host() -> Known {
         errors: Some(String::new()),
         talk: Some(Ok(talk(Vec::new(), &[], &[]))),
         authors: Some(()),
+        absent: Some(Vec::new()),
+        required: Some(Vec::new()),
+        waivers: Some(Vec::new()),
+        parent: Some(Some("tip".into())),
+        hides_checks: Some(false),
         objector: Some(None),
         progress: Some(Progress::Done),
         block: Some(None),
@@ -102,7 +110,7 @@ fn quiet_host() -> Known {
     };
     for (sha, ancestors) in HISTORY {
         known.tests.insert(sha.into(), vec![".orc/ci.yaml".into()]);
-        known.statuses.insert(sha.into(), Vec::new());
+        known.checks.insert(sha.into(), Checks::default());
         for (other, _) in HISTORY {
             known.ancestry.insert((sha.into(), other.into()), Ok(sha == other || ancestors.contains(&other)));
         }
@@ -144,8 +152,22 @@ impl Case {
     }
 
     fn set_statuses(&mut self, sha: &str, all: &[(&str, SentState)]) {
-        let statuses = all.iter().map(|(name, state)| CommitStatus { name: (*name).into(), state: *state });
-        self.facts.known.statuses.insert(sha.into(), statuses.collect());
+        let statuses = all.iter().map(|(name, state)| CommitStatus::new(*name, *state)).collect();
+        self.facts.known.checks.insert(sha.into(), Checks::of(statuses, None, &self.facts.patterns.ignore));
+    }
+
+    /// The target has the workflow `ci.yml`, which the head has not started.
+    fn set_workflow(&mut self, on: &str) {
+        let triggers = HostTriggers::read(format!("on: {on}").as_bytes(), &self.facts.branch, "main");
+        self.facts.known.absent = Some(vec![HostWorkflow { file: "ci.yml".into(), triggers }]);
+    }
+
+    /// `rewritten` was an earlier head, and had a run of that workflow with the job `job`.
+    fn set_past_run(&mut self, event: &str) {
+        let job = CommitStatus { suite: Some(1), ..CommitStatus::new("job", SentState::Red) };
+        let runs = vec![run(1, "ci.yml", event, SentState::Red)];
+        self.facts.known.checks.insert("rewritten".into(), Checks::of(vec![job], Some(runs), &[]));
+        self.ledger.past_heads = vec!["rewritten".into()];
     }
 
     fn set_review(&mut self, verdict: ReviewVerdict) {
@@ -294,7 +316,7 @@ fn only_a_green_head_that_contains_the_tip_is_merged() {
     check(
         approved,
         &[
-            (|_| {}, "Queued: Merge(FastForward)"),
+            (|_| {}, "Queued: Merge { method: FastForward, is_waived: false }"),
             (|case| case.set_statuses(HEAD, &[]), "Queued: Wait(it has no result of `orc/ci.yaml"),
             (|case| case.set_statuses(HEAD, &[(CI, SentState::Pending)]), "Queued: Wait(it has no result"),
             (
@@ -307,6 +329,107 @@ fn only_a_green_head_that_contains_the_tip_is_merged() {
             ),
             (|case| case.proposal().request.sha = "older".into(), "Queued: Wait(the host has not read"),
             (Case::updated, "Queued: Wait(it has no result of `orc/ci.yaml"),
+        ],
+    );
+}
+
+#[test]
+fn a_check_of_an_earlier_head_is_expected_unless_it_was_skipped_or_is_waived() {
+    let usual = || {
+        let mut case = approved();
+        case.ledger.past_heads = vec!["rewritten".into()];
+        case.set_statuses("rewritten", &[("ci/test", SentState::Red)]);
+        case
+    };
+    let skip =
+        |case: &mut Case| case.facts.known.checks.get_mut("rewritten").unwrap().statuses[0].is_skipped = true;
+    let prune = |case: &mut Case| {
+        _ = case.facts.known.ancestry.insert(("rewritten".into(), HEAD.into()), Err(String::new()))
+    };
+    check(
+        usual,
+        &[
+            (|_| {}, "Queued: Wait(it has no result of `ci/test` yet…`checks.ignore`"),
+            (
+                |case| case.set_statuses(HEAD, &[(CI, SentState::Green), ("ci/test", SentState::Green)]),
+                "Queued: Merge",
+            ),
+            (|case| case.facts.patterns.ignore = vec!["ci/*".into()], "Queued: Merge"),
+            (|case| case.facts.known.waivers = Some(vec!["ci/test".into()]), "Queued: Merge"),
+            (skip, "Queued: Merge"),
+            (prune, "Queued: Merge"),
+        ],
+    );
+    let person = || {
+        let mut case = commanded();
+        case.set_statuses("rewritten", &[("ci/test", SentState::Green)]);
+        case.set_statuses("tip", &[("deploy", SentState::Green)]);
+        case
+    };
+    check(
+        person,
+        &[
+            (|_| {}, "Queued: Merge"),
+            (
+                |case| case.facts.known.parent = Some(Some("rewritten".into())),
+                "Queued: Wait(it has no result of `ci/test`",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn a_workflow_is_expected_if_each_head_starts_it_or_if_its_event_recurs() {
+    check(
+        approved,
+        &[
+            (
+                |case| case.set_workflow("pull_request"),
+                "Queued: Wait(it has no result of `ci.yml` yet…[skip ci]",
+            ),
+            (|case| case.set_workflow("{pull_request: {paths: [src]}}"), "Queued: Merge"),
+        ],
+    );
+    let usual = || {
+        let mut case = approved();
+        case.set_past_run("pull_request");
+        case
+    };
+    check(
+        usual,
+        &[
+            (
+                |case| case.set_workflow("{pull_request: {paths: [src]}}"),
+                "Queued: Wait(it has no result of `ci.yml`",
+            ),
+            (|case| case.set_workflow("{pull_request: {types: [opened]}}"), "Queued: Merge"),
+            (|case| case.set_workflow("push"), "Queued: Merge"),
+        ],
+    );
+}
+
+#[test]
+fn a_head_needs_each_required_check_and_one_real_pass() {
+    let skip = |case: &mut Case| case.facts.known.checks.get_mut(HEAD).unwrap().statuses[0].is_skipped = true;
+    let waive = |case: &mut Case| {
+        (case.facts.patterns.ignore, case.proposal().obstacle) =
+            (vec!["coverage/*".into()], Some("unstable".into()));
+        case.set_statuses(HEAD, &[(CI, SentState::Green), ("coverage/patch", SentState::Red)]);
+    };
+    check(
+        approved,
+        &[
+            (
+                |case| case.facts.known.required = Some(vec!["build".into()]),
+                "Queued: Wait(…`build` yet, which is required",
+            ),
+            (
+                |case| case.facts.patterns.require = vec!["build *".into()],
+                "Queued: Wait(…`build *` yet, which is required",
+            ),
+            (|case| case.facts.patterns.require = vec!["orc/*".into()], "Queued: Merge"),
+            (skip, "Queued: Wait(all its checks were skipped"),
+            (waive, "Queued: Merge { method: FastForward, is_waived: true }"),
         ],
     );
 }
@@ -341,7 +464,7 @@ fn a_refused_fast_forward_needs_the_rule_that_compares_the_tip() {
         usual,
         &[
             (|_| {}, "Queued: Save(The host is merging"),
-            (|case| case.ledger.merged_onto = Some("tip".into()), "Queued: Merge(Merge)"),
+            (|case| case.ledger.merged_onto = Some("tip".into()), "Queued: Merge { method: Merge,"),
             (|case| case.ledger.merged_onto = Some("older".into()), "Queued: Save(The host is merging"),
             (loose, "Queued: Wait(without a fast-forward"),
             (
@@ -367,6 +490,10 @@ fn the_queue_of_the_host_keeps_a_pull_request_only_while_it_is_approved() {
         outside,
         &[
             (|_| {}, "Queued: HandOver { is_train: false }"),
+            (
+                |case| case.facts.known.hides_checks = Some(true),
+                "Queued: Wait(the token cannot read its checks",
+            ),
             (
                 |case| case.facts.answers.hand_over = Some(QueueState::Inside),
                 "Queued: Wait(it is in the host's",
@@ -394,7 +521,7 @@ fn the_queue_of_the_host_keeps_a_pull_request_only_while_it_is_approved() {
 }
 
 #[test]
-fn a_merge_is_reported_with_what_has_arrived_during_it() {
+fn a_merge_is_reported_with_each_objection_that_arrived_during_it() {
     let usual = || {
         let mut case = approved();
         (case.proposal().merged_as, case.ledger.merged_onto) = (Some("squash".into()), Some("tip".into()));
@@ -423,7 +550,7 @@ fn an_obstacle_takes_a_persons_pull_request_out_of_the_queue() {
     check(
         commanded,
         &[
-            (|_| {}, "Queued: Merge(FastForward)"),
+            (|_| {}, "Queued: Merge { method: FastForward, is_waived: false }"),
             (|case| case.ledger.round = "earlier".into(), "Reviewing: Audit, Save(ann has approved"),
             (
                 |case| case.set_head("pushed"),
