@@ -28,10 +28,8 @@ use crate::wire::session::{
 use crate::wire::setup::{WithSetup, WithVars};
 use crate::{backoff, leader};
 
-/// How long a drained worker waits for the node's `bye` message.
-const BYE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a draining worker waits for the next step of a job, unless the node says `bye`.
-const NEXT_STEP_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a drained worker waits for the node's `bye`. Until then, an order or the next step of a job may be on its way.
+const BYE_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a worker that moves waits for its old node to take the last messages.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
 /// A session that ends sooner than this counts as a failed connection attempt. If a node keeps closing
@@ -83,7 +81,6 @@ pub(super) struct Runtime {
     is_retiring: bool,
     /// Since when the worker has had nothing to do.
     idle_since: Option<Instant>,
-    has_had_workspace: bool,
     /// Whether the latest order was delayed. On a link that delays every order, a new session does not help.
     was_delayed: bool,
     /// The random name by which the cluster recognises this worker after a break.
@@ -118,7 +115,6 @@ impl Runtime {
             drain_until: None,
             is_retiring: false,
             idle_since: None,
-            has_had_workspace: false,
             was_delayed: false,
             process: uuid::Uuid::now_v7().simple().to_string(),
             resumes: None,
@@ -319,9 +315,8 @@ impl Runtime {
 
     /// When a stopping worker exits without the node's `bye`. `earlier` is the last result.
     fn bye_due(&self, earlier: Option<Instant>) -> Option<Instant> {
-        let (deadline, idle_since) = (self.drain_until?, self.idle_since?);
-        let next_step = idle_since + if self.has_had_workspace { NEXT_STEP_TIMEOUT } else { Duration::ZERO };
-        earlier.or_else(|| Some((Instant::now() + BYE_TIMEOUT).max(next_step).min(deadline)))
+        let deadline = self.drain_until.filter(|_| self.idle_since.is_some())?;
+        earlier.or_else(|| Some((Instant::now() + BYE_TIMEOUT).min(deadline)))
     }
 
     fn retire(&mut self) {
@@ -430,7 +425,6 @@ impl Runtime {
                     tracing::info!(task = %order.task_id, "the order was delayed: connecting again");
                     return Some(SessionEnd::Delayed);
                 }
-                self.has_had_workspace |= setup.as_ref().is_some_and(|setup| setup.workspace.is_some());
                 if self.worker.takes_one_job {
                     self.retire();
                 }

@@ -216,6 +216,21 @@ async fn a_void_attempt_is_aborted_at_once() {
 }
 
 #[tokio::test]
+async fn a_stopping_worker_takes_an_order_that_a_slow_node_had_assigned() {
+    let (fixture, mut session) = fixture().await;
+    fixture.gate.add_permits(1);
+    session.send_task("first", 1, "gated", "{}").await;
+    take(&fixture.begun).await;
+    assert!(session.line().await.is_some_and(|line| line.contains("complete")));
+    session.accept("first", 1).await;
+    fixture.shutdown.send(()).expect("the worker listens");
+    assert_eq!(session.line().await.as_deref(), Some(r#"{"type":"drain"}"#));
+    tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+    session.send_task("t", 1, "gated", "{}").await;
+    take(&fixture.begun).await;
+}
+
+#[tokio::test]
 async fn draining_waits_for_the_last_result() {
     let (fixture, mut session) = fixture().await;
     session.send_task("t", 1, "gated", "{}").await;

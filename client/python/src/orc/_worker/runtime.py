@@ -25,7 +25,7 @@ from .runner import Runner
 from .settings import Settings
 
 WELCOME_TIMEOUT = 5.0
-BYE_TIMEOUT = 2.0
+BYE_TIMEOUT = 15.0
 DRAIN_CHECK_INTERVAL = 0.05
 # A shorter session counts as a failure, so the worker backs off if nodes keep closing its sessions.
 SESSION_MIN = 1.0
@@ -226,7 +226,7 @@ class Runtime:
                 if now - began >= self._settings.drain_timeout:
                     detail = f"{len(self._attempts)} attempts were not done when the drain time was over"
                     raise OrcError("DRAIN_TIMEOUT", detail, hint="raise `drain_timeout`; the cluster retries them")
-            elif self._session_began is None or now - busy_at >= BYE_TIMEOUT:
+            elif self._session_began is None or now >= min(busy_at + BYE_TIMEOUT, began + self._settings.drain_timeout):
                 return
             await asyncio.sleep(DRAIN_CHECK_INTERVAL)
 
