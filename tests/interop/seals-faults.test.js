@@ -31,7 +31,7 @@ function steps(project, lane) {
 
 test("no commit gets a false verdict, and the deployed bytes are the approved ones", async (t) => {
   const team = await startTeam(t, { "cluster.components.disconnectGrace": "200ms" });
-  const world = { team, killed: new Set(), approved: new Set(), counts: { runs: 0, kills: 0, stops: 0, noVerdict: 0, unknown: 0 } };
+  const world = { team, workers: new Map(), killed: new Set(), approved: new Set(), counts: { runs: 0, kills: 0, stops: 0, noVerdict: 0, unknown: 0 } };
   const lanes = [...Array(LANES).keys()];
   for (const lane of lanes) {
     team.git("branch", `lane-${lane}`);
@@ -64,14 +64,16 @@ async function pushAll(world, lane, good) {
 }
 
 /** Follows a commit's runs as a person would: a red run gets one retry, and a run without a verdict what it asks for. */
-async function judge({ team, killed, counts }, firstId, isBroken) {
+async function judge({ team, workers, killed, counts }, firstId, isBroken) {
   for (let [runId, reds, retries] = [firstId, 0, 0]; ; retries++) {
     const run = await eventually("the run ends", () => endOf(team, runId), 600_000, 300);
     counts.runs++;
     if (run.status === "completed") return assert.ok(!isBroken, "a false green");
     const { message } = run.error;
     if (/no verdict|outcome unknown/.test(message)) {
-      assert.ok(killed.has(/its worker (\S+?),? /.exec(message)?.[1]) && retries < RETRIES_MAX, message);
+      const name = /its worker (\S+?),? /.exec(message)?.[1];
+      if (!killed.has(name)) assert.fail(`${name} was not killed: ${message}\n${await eventsOf(team, runId)}\n${workers.get(name)?.output}`);
+      assert.ok(retries < RETRIES_MAX, `${retries} retries have met a kill: ${message}`);
       counts[message.includes("no verdict") ? "noVerdict" : "unknown"]++;
     } else {
       assert.ok(isBroken && run.steps[1].status === "failed", `a false red: ${message}`);
@@ -80,6 +82,11 @@ async function judge({ team, killed, counts }, firstId, isBroken) {
     const rerun = async () => (await team.orc("runs", "rerun", runId, "--from-step=build", "--quiet")).trim();
     runId = await team.retry(runId).catch((error) => (/would repeat/.test(error.message) ? rerun() : Promise.reject(error)));
   }
+}
+
+async function eventsOf(team, runId) {
+  const { items } = await team.cluster.call("GET", `/events?run=${runId}&since=0&limit=500`);
+  return items.slice(-30).map((event) => JSON.stringify(event)).join("\n");
 }
 
 /** A killed worker's deployment has certainly ended, so its run can be released. */
@@ -99,12 +106,13 @@ async function approve({ team, approved }, signal) {
 }
 
 /** Each worker has a new name, and so a new disk. All have the same `--workspaces`, like machines of one image. */
-async function disturb({ team, killed, counts }, signal) {
+async function disturb({ team, workers: named, killed, counts }, signal) {
   const [disk, workers, env] = [temporaryFolder(), [], { HOME: temporaryFolder() }];
   let count = 0;
   const start = (place) => {
     const flags = place % 2 ? ["--one-job", "--label=pool=single"] : ["--label=pool=lasting"];
     workers[place] = team.worker(`w${count++}`, { disk, slots: 2, flags, env });
+    named.set(workers[place].name, workers[place]);
     workers[place].child.once("exit", () => signal.aborted || start(place));
   };
   for (const place of [0, 1, 2, 3, 5]) start(place);
