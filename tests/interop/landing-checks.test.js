@@ -78,6 +78,8 @@ describe("the checks of a landing", { concurrency: true }, () => {
     await host.say(number, "ann", "/orc merge");
     await until("it waits", async () => (await host.pullComments(number)).some(({ body }) => /no result of `ci.yml` yet.*skip ci/.test(body)));
     assert.equal(await host.isMerged(number), false);
+    await host.repository.call("PATCH", "", { has_actions: false });
+    await until("it lands without Actions", () => host.isMerged(number));
   });
 
   test("a system that failed the last round must test the next one, until the default branch waives it", async (t) => {

@@ -17,6 +17,14 @@ use crate::git_hosts::{
     host::{Failure, items},
 };
 
+const PULL_REQUEST_EVENTS: [&str; 5] = [
+    "pull_request_sync",
+    "pull_request_label",
+    "pull_request_assign",
+    "pull_request_milestone",
+    "pull_request_review_request",
+];
+
 #[derive(Deserialize)]
 struct RunAnswer {
     /// Gitea has `ci.yml@refs/heads/main`, and GitHub the path of the file.
@@ -41,8 +49,22 @@ impl Repository<'_> {
 
     pub(super) async fn active_workflows(&self) -> Result<Vec<String>, HostError> {
         let listed = self.list_of_actions("workflows", &[], "workflows").await?.unwrap_or_default();
+        if listed.is_empty() || self.are_actions_off().await? {
+            return Ok(Vec::new());
+        }
         let active = listed.iter().filter(|workflow| workflow["state"] == "active");
         self.well_formed(active.map(|workflow| field(workflow, "path")).collect())
+    }
+
+    /// An administrator still gets the list of workflows then. Only an administrator of GitHub can find it out.
+    async fn are_actions_off(&self) -> Result<bool, HostError> {
+        if self.service == Service::Gitea {
+            return Ok(self.describe().await?["has_actions"] == false);
+        }
+        match self.get(&["actions", "permissions"], &[]).await {
+            Err(Failure::Denied { status: StatusCode::FORBIDDEN | StatusCode::NOT_FOUND, .. }) => Ok(false),
+            answer => Ok(answer.map_err(|failure| self.explain(Need::Code, failure))?["enabled"] == false),
+        }
     }
 
     pub(super) async fn required_checks(&self, branch: &str) -> Result<Vec<String>, HostError> {
@@ -129,7 +151,7 @@ fn workflow_run(answer: &Value) -> Result<Option<WorkflowRun>, Malformed> {
         suite,
         file: first_line(path.rsplit('/').next().unwrap_or_default()),
         // Gitea has a name for each kind of change of a pull request.
-        event: if event == "pull_request_sync" { "pull_request".to_owned() } else { event },
+        event: if PULL_REQUEST_EVENTS.contains(&&*event) { "pull_request".to_owned() } else { event },
         state: state_of(&word),
         is_skipped: is_skip(&word),
     }))

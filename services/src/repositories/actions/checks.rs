@@ -1,14 +1,19 @@
 //! The checks of a commit as one list: the statuses of all systems, and the runs of the host's own workflows.
 //! See decision 116.
 
+use std::sync::Arc;
+
 use futures::future::try_join_all;
-use orc_internal::git_host::{CommitStatus, GitHosts, HostError, Remote, SentState, WorkflowRun};
+use orc_internal::git_host::{
+    CommitStatus, Diff, GitHosts, HostError, PullRequest, Remote, SentState, WorkflowRun,
+};
 use orc_workflow::definition::repository::HostTriggers;
 
 use crate::repositories::intake::files::off_thread;
 
 const PULL_REQUEST: &str = "pull_request";
 const PUSH: &str = "push";
+const UNLISTED_EVENTS: [&str; 3] = [PULL_REQUEST, "pull_request_target", "dynamic"];
 const REQUESTS_MAX: usize = 4;
 
 #[derive(Default)]
@@ -46,22 +51,30 @@ impl Checks {
         ignored: &[String],
     ) -> Checks {
         let listed = runs.as_deref().unwrap_or_default();
-        let is_newest = |run: &WorkflowRun| {
-            listed.iter().all(|other| {
-                (&other.file, &other.event) != (&run.file, &run.event) || other.suite <= run.suite
-            })
-        };
         let run_of = |status: &CommitStatus| listed.iter().find(|run| status.suite == Some(run.suite));
         let is_ignored = |status: &CommitStatus| {
             is_among(ignored, &status.name) || run_of(status).is_some_and(|run| is_among(ignored, &run.file))
         };
-        all.retain(|status| run_of(status).is_none_or(is_newest));
-        let newest: Vec<WorkflowRun> = listed.iter().filter(|run| is_newest(run)).cloned().collect();
+        let newest: Vec<WorkflowRun> =
+            listed.iter().filter(|run| counts(run, listed, &all)).cloned().collect();
+        let unfiltered = all.clone();
+        all.retain(|status| match run_of(status) {
+            Some(run) => newest.contains(run),
+            // Without its workflow, only a job without a verdict is known to be replaced.
+            None => {
+                let replaces = |other: &CommitStatus| other.name == status.name && other.suite > status.suite;
+                status.state != SentState::Cancelled
+                    || status.suite.is_none()
+                    || !unfiltered.iter().any(replaces)
+            }
+        });
         for WorkflowRun { suite, file, state, is_skipped, .. } in &newest {
-            // An ignored job explains a failure, but more jobs may follow one that is pending.
+            // An ignored job explains a failure, unless it may have kept another job from running.
+            let has_skip =
+                all.iter().any(|job| job.suite == Some(*suite) && job.is_skipped && !is_ignored(job));
+            let may_be_ignored = *state == SentState::Green || (*state != SentState::Pending && !has_skip);
             let shows_state = |job: &CommitStatus| {
-                (job.suite, job.state) == (Some(*suite), *state)
-                    && (*state != SentState::Pending || !is_ignored(job))
+                (job.suite, job.state) == (Some(*suite), *state) && (may_be_ignored || !is_ignored(job))
             };
             if !all.iter().any(shows_state) {
                 all.push(CommitStatus {
@@ -99,7 +112,7 @@ impl Checks {
         &self,
         (hosts, remote): (&dyn GitHosts, &Remote),
         tip: &str,
-        (branch, target): (&str, &str),
+        request: &PullRequest,
     ) -> Result<Vec<HostWorkflow>, HostError> {
         if self.runs.is_none() {
             return Ok(Vec::new());
@@ -108,14 +121,20 @@ impl Checks {
         let mut paths = hosts.active_workflows(remote).await?;
         // GitHub also lists workflows without a file, below `dynamic/`.
         paths.retain(|path| path.starts_with('.') && self.run(&file_of(path), PULL_REQUEST).is_none());
+        if paths.is_empty() {
+            return Ok(Vec::new());
+        }
+        let diff = Diff::PullRequest { number: request.number, sha: &request.sha };
+        let subject = Arc::new((request.clone(), hosts.changed_paths(remote, diff).await?));
         let mut absent = Vec::new();
         for paths in paths.chunks(REQUESTS_MAX) {
             let requests: Vec<_> = paths.iter().map(|path| hosts.file(remote, tip, path)).collect();
             for (path, bytes) in paths.iter().zip(try_join_all(requests).await?) {
-                let (Some(bytes), branch, target) = (bytes, branch.to_owned(), target.to_owned()) else {
-                    continue;
+                let (Some(bytes), subject) = (bytes, Arc::clone(&subject)) else { continue };
+                let read = move || {
+                    HostTriggers::read(&bytes, &subject.0.branch, &subject.0.base, subject.1.as_deref())
                 };
-                let triggers = off_thread(move || HostTriggers::read(&bytes, &branch, &target)).await?;
+                let triggers = off_thread(read).await?;
                 absent.push(HostWorkflow { file: file_of(path), triggers });
             }
         }
@@ -126,15 +145,52 @@ impl Checks {
     pub(super) fn awaits(&self, HostWorkflow { file, triggers }: &HostWorkflow, earlier: &[&Checks]) -> bool {
         let has_run =
             |event| earlier.iter().filter_map(|checks| checks.run(file, event)).any(|run| !run.is_skipped);
+        let recurs = |event: &&'static str| has_run(*event) && self.run(file, event).is_none();
         self.run(file, PULL_REQUEST).is_none()
-            && (triggers.is_certain
-                || (triggers.repeats_for_pull_request && has_run(PULL_REQUEST))
-                || (triggers.repeats_for_push && has_run(PUSH) && self.run(file, PUSH).is_none()))
+            && (triggers.is_certain || triggers.recurring.iter().any(recurs))
+    }
+
+    /// The workflows that have tested the commit `reviewed` but not this one, and whose triggers are unknown: those
+    /// of an organization, of the host itself, or of the pull request.
+    pub(super) fn unlisted_since<'a>(
+        &'a self,
+        reviewed: &'a Checks,
+        absent: &'a [HostWorkflow],
+    ) -> impl Iterator<Item = &'a str> {
+        let runs = reviewed
+            .runs
+            .iter()
+            .flatten()
+            .filter(|run| !run.is_skipped && UNLISTED_EVENTS.contains(&&*run.event));
+        let known = || {
+            absent
+                .iter()
+                .map(|workflow| &workflow.file)
+                .chain(self.runs.iter().flatten().map(|run| &run.file))
+        };
+        runs.map(|run| run.file.as_str()).filter(move |file| known().all(|other| other != file))
     }
 
     fn run(&self, file: &str, event: &str) -> Option<&WorkflowRun> {
         self.runs.iter().flatten().find(|run| run.file == file && run.event == event)
     }
+}
+
+/// Whether a run says something about its commit that no other run replaces.
+fn counts(run: &WorkflowRun, all: &[WorkflowRun], jobs: &[CommitStatus]) -> bool {
+    let replaces = |other: &WorkflowRun| match other.event == run.event {
+        // A run for a label or an edit is often skipped.
+        true => (!other.is_skipped, other.suite) > (!run.is_skipped, run.suite),
+        // A concurrency group often lets the run of the pull request cancel that of its push.
+        false => {
+            (&*run.event, run.state, &*other.event) == (PUSH, SentState::Cancelled, PULL_REQUEST)
+                && !other.is_skipped
+        }
+    };
+    // GitHub reports an invalid file on each push, whatever its triggers are.
+    let is_invalid = (&*run.event, run.state) == (PUSH, SentState::Red)
+        && jobs.iter().all(|job| job.suite != Some(run.suite));
+    !is_invalid && !all.iter().any(|other| other.file == run.file && replaces(other))
 }
 
 pub(super) fn is_among(patterns: &[String], name: &str) -> bool {
@@ -199,6 +255,32 @@ pub(super) mod tests {
             let jobs = Vec::from_iter(job.map(|state| (1, "build", state)));
             assert_eq!(obstacles(&[run(1, "ci.yml", PULL_REQUEST, state)], &jobs, ignored), expected);
         }
+    }
+
+    #[test]
+    fn a_run_without_tests_neither_hides_nor_causes_an_obstacle() {
+        let skipped = WorkflowRun { is_skipped: true, ..run(2, "ci.yml", PULL_REQUEST, Green) };
+        assert_eq!(
+            obstacles(&[run(1, "ci.yml", PULL_REQUEST, Red), skipped], &[(1, "build", Red)], ""),
+            "build Red"
+        );
+        let both = [run(1, "ci.yml", PUSH, Cancelled), run(2, "ci.yml", PULL_REQUEST, Green)];
+        assert_eq!(obstacles(&both, &[(1, "build", Cancelled), (2, "build", Green)], ""), "");
+        assert_eq!(obstacles(&[], &[(1, "build", Cancelled), (2, "build", Green)], ""), "");
+        assert_eq!(obstacles(&[run(1, "invalid.yml", PUSH, Red)], &[], ""), "");
+    }
+
+    #[test]
+    fn an_ignored_job_does_not_waive_one_that_it_has_kept_from_running() {
+        let job = |name, state, is_skipped| CommitStatus {
+            suite: Some(1),
+            is_skipped,
+            ..CommitStatus::new(name, state)
+        };
+        let runs = Some(vec![run(1, "ci.yml", PULL_REQUEST, Red)]);
+        let checks =
+            Checks::of(vec![job("lint", Red, false), job("test", Green, true)], runs, &["lint".to_owned()]);
+        assert!(checks.statuses.iter().any(|status| (&*status.name, status.state) == ("ci.yml", Red)));
     }
 
     #[test]

@@ -1,6 +1,9 @@
 //! Decides whether the statuses and reviews of a pull request allow its merge, whatever the host's rules require.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use orc_api::repo_actions::{HOST_UNAVAILABLE, MERGE_REFUSED};
 use orc_domain::{RuleChange, Text};
@@ -44,11 +47,19 @@ impl Action<'_> {
                 return Err(self.untested(*number, &format!("`{name}`")));
             }
         }
-        let branches = (proposal.request.branch.as_str(), proposal.request.base.as_str());
-        // A workflow that is newer than the base has no run either.
-        let absent = checks.read_absent((self.hosts, &self.remote), base, branches).await?;
-        if let Some(workflow) = absent.iter().find(|workflow| checks.awaits(workflow, &[])) {
-            return Err(self.untested(*number, &format!("`{}`", workflow.file)));
+        // The host reads the workflows of the base or of the tip, and `repo.merge` has no waiver.
+        let mut awaited: Option<Vec<String>> = None;
+        for sha in BTreeSet::from([base.as_str(), tip]) {
+            let absent = checks.read_absent((self.hosts, &self.remote), sha, &proposal.request).await?;
+            let files = absent
+                .into_iter()
+                .filter(|workflow| checks.awaits(workflow, &[]))
+                .map(|workflow| workflow.file);
+            awaited =
+                Some(files.filter(|file| awaited.as_ref().is_none_or(|all| all.contains(file))).collect());
+        }
+        if let Some(file) = awaited.iter().flatten().next() {
+            return Err(self.untested(*number, &format!("`{file}`")));
         }
         // The files have taken several calls, and no host compares verdicts in its merge call.
         self.check_verdicts(subject, proposal).await.map(drop)

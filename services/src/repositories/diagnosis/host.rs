@@ -47,10 +47,18 @@ impl Host<'_> {
 
     /// A landing must see all results of the host's own CI.
     pub(super) async fn check_results(&self, sha: &str, findings: &mut Findings) {
-        if !self.files.lands() || self.remote.kind != HostKind::GitHub {
-            return;
-        }
-        let fix = "use an app that may read Checks and Actions, or a token with the scope `repo`";
+        let has_workflows =
+            async || self.hosts.active_workflows(self.remote).await.is_ok_and(|all| !all.is_empty());
+        let fix = match self.remote.kind {
+            _ if !self.files.lands() => return,
+            HostKind::GitHub => {
+                "use an app that may read Checks and Actions, or a token with the scope `repo`"
+            }
+            HostKind::Gitea if has_workflows().await => {
+                "use Gitea 1.25 and the token of an owner, or require the status of each workflow on the default branch"
+            }
+            HostKind::Gitea | HostKind::GitLab | HostKind::Git => return,
+        };
         match (
             self.hosts.hides_checks(self.remote, sha).await,
             self.hosts.workflow_runs(self.remote, sha).await,

@@ -5,45 +5,50 @@ use serde_json::Value;
 
 use crate::definition::{DEPTH_MAX, decode, error::Report, parse};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+const EVENTS: [&str; 3] = ["pull_request", "pull_request_target", "push"];
+
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostTriggers {
     /// Each head of the pull request starts the workflow.
     pub is_certain: bool,
-    /// If the pull request has started the workflow once, its next head will too.
-    pub repeats_for_pull_request: bool,
-    /// The same for a push to its branch.
-    pub repeats_for_push: bool,
+    /// If one of these events has started the workflow for an earlier head, it will for this one too.
+    pub recurring: Vec<&'static str>,
 }
 
 impl HostTriggers {
-    /// The pull request leads from `branch` to `target`. An unreadable file counts only once it has had a run.
-    pub fn read(bytes: &[u8], branch: &str, target: &str) -> HostTriggers {
+    /// The pull request leads from `branch` to `target`, and has `changed` these files. An unreadable workflow counts
+    /// only once it has had a run.
+    pub fn read(bytes: &[u8], branch: &str, target: &str, changed: Option<&[String]>) -> HostTriggers {
         let report = &mut Report::default();
         let root = decode(bytes, report).and_then(|text| parse(&text, DEPTH_MAX, report));
         let Some(on) = root.and_then(|root| Some(root.get("on")?.to_json())) else {
-            return HostTriggers {
-                is_certain: false,
-                repeats_for_pull_request: true,
-                repeats_for_push: true,
-            };
+            return HostTriggers { is_certain: false, recurring: EVENTS.to_vec() };
         };
         let has_type =
             |filters: &Value, name| filters["types"].is_null() || texts(&filters["types"]).contains(&name);
-        let pull_request = filters_of(&on, "pull_request").filter(|filters| has_type(filters, "synchronize"));
-        HostTriggers {
-            is_certain: pull_request.is_some_and(|filters| {
-                has_type(filters, "opened")
-                    && !has_filter(filters, "paths")
-                    && takes(filters, target) == Some(true)
-            }),
-            // These `paths` apply to the whole pull request, and those of a push only to its new commits.
-            repeats_for_pull_request: pull_request
-                .is_some_and(|filters| takes(filters, target) != Some(false)),
-            repeats_for_push: filters_of(&on, "push").is_some_and(|filters| {
+        let is_certain = filters_of(&on, "pull_request").is_some_and(|filters| {
+            has_type(filters, "opened")
+                && has_type(filters, "synchronize")
+                && !has_filter(filters, "paths")
+                && takes(filters, "branches", target) == Some(true)
+        });
+        let recurs = |event: &&str| match filters_of(&on, event) {
+            None => false,
+            // The `paths` of a push apply only to its new commits.
+            Some(filters) if *event == "push" => {
                 let is_for_tags = has_filter(filters, "tags") && !has_filter(filters, "branches");
-                !is_for_tags && !has_filter(filters, "paths") && takes(filters, branch) != Some(false)
-            }),
-        }
+                !is_for_tags
+                    && !has_filter(filters, "paths")
+                    && takes(filters, "branches", branch) != Some(false)
+            }
+            Some(filters) => {
+                let may_take = |path: &String| takes(filters, "paths", path) != Some(false);
+                has_type(filters, "synchronize")
+                    && takes(filters, "branches", target) != Some(false)
+                    && changed.is_none_or(|paths| !has_filter(filters, "paths") || paths.iter().any(may_take))
+            }
+        };
+        HostTriggers { is_certain, recurring: EVENTS.into_iter().filter(recurs).collect() }
     }
 }
 
@@ -57,19 +62,19 @@ fn has_filter(filters: &Value, name: &str) -> bool {
 }
 
 /// `None` if a pattern has a sign that only the host understands.
-fn takes(filters: &Value, branch: &str) -> Option<bool> {
-    let is_named = filters["branches"].is_null() || is_selected(&filters["branches"], branch)?;
-    Some(is_named && !is_selected(&filters["branches-ignore"], branch)?)
+fn takes(filters: &Value, filter: &str, name: &str) -> Option<bool> {
+    let is_named = filters[filter].is_null() || is_selected(&filters[filter], name)?;
+    Some(is_named && !is_selected(&filters[format!("{filter}-ignore")], name)?)
 }
 
 /// The last pattern that matches decides.
-fn is_selected(patterns: &Value, branch: &str) -> Option<bool> {
+fn is_selected(patterns: &Value, name: &str) -> Option<bool> {
     texts(patterns).into_iter().try_fold(false, |is_selected, pattern| {
         let (selects, pattern) = pattern.strip_prefix('!').map_or((true, pattern), |rest| (false, rest));
         let is_plain = !pattern.contains(['?', '+', '[', '{', '\\'])
             && pattern.split('/').all(|part| part == "**" || !part.contains("**"));
         let glob = GlobBuilder::new(pattern).literal_separator(true).build().ok().filter(|_| is_plain)?;
-        Some(if glob.compile_matcher().is_match(branch) { selects } else { is_selected })
+        Some(if glob.compile_matcher().is_match(name) { selects } else { is_selected })
     })
 }
 
@@ -97,6 +102,8 @@ mod tests {
             ("on: {pull_request: {branches-ignore: [main]}}", [false, false, false]),
             ("on: {pull_request: {branches: ['ma[i]n']}}", [false, true, false]),
             ("on: {pull_request: {paths-ignore: ['docs/**']}}", [false, true, false]),
+            ("on: {pull_request: {paths: ['docs/**']}}", [false, false, false]),
+            ("on: {pull_request: {paths-ignore: ['src/*']}}", [false, false, false]),
             ("on: {pull_request: {types: [opened, edited]}}", [false, false, false]),
             ("on: {pull_request: {types: synchronize}}", [false, true, false]),
             ("on: [pull_request_review, pull_request_target]", [false, false, false]),
@@ -106,12 +113,14 @@ mod tests {
             ("on: {push: {paths: [src]}}", [false, false, false]),
             ("on: [", [false, true, true]),
         ] {
-            let read = HostTriggers::read(text.as_bytes(), "orc-agent/issue-1", "main");
-            assert_eq!(
-                [read.is_certain, read.repeats_for_pull_request, read.repeats_for_push],
-                expected,
-                "{text}"
+            let read = HostTriggers::read(
+                text.as_bytes(),
+                "orc-agent/issue-1",
+                "main",
+                Some(&["src/a.py".to_owned()]),
             );
+            let recurs = |event| read.recurring.contains(&event);
+            assert_eq!([read.is_certain, recurs("pull_request"), recurs("push")], expected, "{text}");
         }
     }
 }

@@ -21,7 +21,6 @@ const TURN_PAUSES_MAX: usize = 100;
 
 impl Landing<'_> {
     pub(super) async fn check_before_merge(&self) -> Result<(), Failed> {
-        self.await_turn().await?;
         self.check_news().await?;
         let (tip, verdicts, head) =
             tokio::join!(self.check_tip(), self.check_verdicts(), self.action.read_head(self.proposal()));
@@ -81,7 +80,7 @@ impl Landing<'_> {
 
     /// A host that makes the commit may not compare the tip, so two landings must not merge at once. Each waits for
     /// the attempts with a lower fencing token. It then reads the tip again.
-    async fn await_turn(&self) -> Result<(), Failed> {
+    pub(super) async fn await_turn(&self) -> Result<(), Failed> {
         let (cluster, repo_id) = (self.action.cluster, self.action.git.repo_id);
         let own = self.action.task.assignment.as_ref().map(|assignment| assignment.token).unwrap_or_default();
         let found = cluster.inspect(move |state: &State| earlier_attempts(state, repo_id, own)).await;

@@ -38,6 +38,7 @@ impl Landing<'_> {
             Chore::Comment(text) => {
                 action.post_once(Thread::PullRequest(self.number()), text, &action.fingerprint(text)).await?;
             }
+            Chore::AwaitTurn => self.await_turn().await?,
             Chore::Reply(text) => action.reply(text).await?,
             Chore::Audit(login) => {
                 let subject = format!("{}#{} {}", action.git.repo, self.number(), self.facts.head);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use orc_api::repo_actions::{HOST_UNAVAILABLE, LAND};
 use orc_domain::RunId;
-use orc_internal::git_host::{HostError, QueueRequest, Thread};
+use orc_internal::git_host::{HostError, PullRequest, QueueRequest, Thread};
 use orc_internal::json_text;
 use serde_json::Value;
 use tokio::time::sleep;
@@ -63,10 +63,12 @@ impl Landing<'_> {
 
     async fn read_expected(&mut self, query: Expected) -> Result<(), Failed> {
         let Action { hosts, remote, git, .. } = self.action;
-        let Facts { branch, head, target, tip, known, .. } = &mut self.facts;
+        let request = self.proposal().request.clone();
+        let Facts { head, target, tip, known, .. } = &mut self.facts;
         match query {
             Expected::Absent => {
-                let absent = known.checks[head].read_absent((*hosts, remote), tip, (branch, target)).await;
+                let request = PullRequest { sha: head.clone(), ..request };
+                let absent = known.checks[head].read_absent((*hosts, remote), tip, &request).await;
                 known.absent = Some(absent.map_err(|error| match error {
                     // Git shows a new commit before the host's API has it.
                     HostError::NotFound(message) => Failed::new(HOST_UNAVAILABLE, message),

@@ -74,7 +74,7 @@ pub(super) enum Aftermath {
     Failure,
 }
 
-/// A write that can be repeated, and that needs no new ledger.
+/// Work that can be repeated, and that needs no new ledger.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Chore {
     /// Takes the pull request out of the host's queue.
@@ -87,6 +87,8 @@ pub(super) enum Chore {
     /// Records the approval of this account in the audit log.
     Audit(String),
     RemoveBranch,
+    /// Waits for the landings that may be merging.
+    AwaitTurn,
 }
 
 /// The first four are followed by another decision. The others end the attempt.

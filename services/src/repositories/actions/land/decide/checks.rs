@@ -35,15 +35,21 @@ impl Decider<'_> {
         let mut missing = Vec::from_iter(
             self.own_statuses(is_current)?.into_iter().filter(|name| lacks(name)).map(Missing::Own),
         );
-        let required =
-            need(known.required.as_ref(), ask(Expected::Required))?.iter().chain(&patterns.require);
+        let by_host = need(known.required.as_ref(), ask(Expected::Required))?;
+        // The host enforces a check that the token cannot see.
+        let is_visible = by_host.iter().all(|pattern| checks.has(pattern)) || !self.hides_checks()?;
+        let required = by_host.iter().filter(|_| is_visible).chain(&patterns.require);
         missing.extend(required.filter(|pattern| !checks.has(pattern)).cloned().map(Missing::Required));
         let earlier = self.earlier_checks()?;
         let names = earlier.iter().flat_map(|checks| checks.foreign_names());
         missing.extend(names.filter(|name| lacks(name)).map(|name| Missing::Earlier(name.to_owned())));
-        let absent = need(known.absent.as_ref(), ask(Expected::Absent))?.iter();
-        let awaited = absent.filter(|workflow| checks.awaits(workflow, &earlier));
+        let absent = need(known.absent.as_ref(), ask(Expected::Absent))?;
+        let awaited = absent.iter().filter(|workflow| checks.awaits(workflow, &earlier));
         missing.extend(awaited.map(|workflow| Missing::Workflow(workflow.file.clone())));
+        if let Some(reviewed) = self.ledger.heads.first() {
+            let unlisted = checks.unlisted_since(facts.checks(reviewed)?, absent);
+            missing.extend(unlisted.map(|file| Missing::Workflow(file.to_owned())));
+        }
 
         let waivers = need(known.waivers.as_ref(), ask(Expected::Waivers))?;
         let is_waived = |name| is_among(&patterns.ignore, name) || is_among(waivers, name);

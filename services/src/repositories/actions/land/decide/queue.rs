@@ -13,7 +13,7 @@ use super::{
         super::readiness::names_in,
         facts::{Facts, need},
         ledger::PLACE_MS,
-        step::{Act, Decided, Ending, Query, Queue, order},
+        step::{Act, Chore, Decided, Ending, Query, Queue, order},
     },
     Decider, TIP_MOVED, UPDATING,
     checks::Missing,
@@ -95,7 +95,7 @@ impl Decider<'_> {
             if need(facts.known.is_behind, Query::Queue(Queue::Behind))? {
                 return Ok(Act::Wait("an older pull request is ahead of it in the merge queue".to_owned()));
             }
-            let (seconds, message) = (now / 1000, format!("Merge {target} into {branch}"));
+            let (seconds, message) = (now / 1000, format!("Merge {branch} into {target}"));
             return Ok(order(CommitOrder {
                 parents,
                 is_merge: true,
@@ -151,6 +151,7 @@ impl Decider<'_> {
     /// The head contains the tip, so each method gives the tested tree if the host compares the tip.
     fn merge(&mut self) -> Decided {
         let facts = self.facts;
+        facts.after(Chore::AwaitTurn)?;
         let mut causes = Vec::new();
         for refusal in &facts.answers.refusals {
             match refusal {

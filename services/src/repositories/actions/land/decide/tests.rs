@@ -72,7 +72,7 @@ fn published() -> Case {
         listed: None,
         report: Report::default(),
         known: quiet_host(),
-        answers: Answers::default(),
+        answers: Answers { chores: vec![Chore::AwaitTurn], ..Answers::default() },
     };
     let mut case = Case { ledger: Ledger::default().with_round("first", HEAD, "tip", None), facts };
     case.set_statuses(HEAD, &[(CI, SentState::Green)]);
@@ -158,7 +158,7 @@ impl Case {
 
     /// The target has the workflow `ci.yml`, which the head has not started.
     fn set_workflow(&mut self, on: &str) {
-        let triggers = HostTriggers::read(format!("on: {on}").as_bytes(), &self.facts.branch, "main");
+        let triggers = HostTriggers::read(format!("on: {on}").as_bytes(), &self.facts.branch, "main", None);
         self.facts.known.absent = Some(vec![HostWorkflow { file: "ci.yml".into(), triggers }]);
     }
 
@@ -409,8 +409,24 @@ fn a_workflow_is_expected_if_each_head_starts_it_or_if_its_event_recurs() {
 }
 
 #[test]
+fn a_workflow_that_the_target_lacks_must_also_test_the_merge() {
+    let mut case = approved();
+    case.updated();
+    let checks = |runs| Checks::of(vec![CommitStatus::new(CI, SentState::Green)], Some(runs), &[]);
+    case.facts
+        .known
+        .checks
+        .insert(HEAD.into(), checks(vec![run(1, "new.yml", "pull_request", SentState::Green)]));
+    case.facts.known.checks.insert("merge".into(), checks(Vec::new()));
+    assert!(case.decide().contains("no result of `new.yml`"));
+}
+
+#[test]
 fn a_head_needs_each_required_check_and_one_real_pass() {
     let skip = |case: &mut Case| case.facts.known.checks.get_mut(HEAD).unwrap().statuses[0].is_skipped = true;
+    let hide = |case: &mut Case| {
+        (case.facts.known.required, case.facts.known.hides_checks) = (Some(vec!["build".into()]), Some(true));
+    };
     let waive = |case: &mut Case| {
         (case.facts.patterns.ignore, case.proposal().obstacle) =
             (vec!["coverage/*".into()], Some("unstable".into()));
@@ -428,6 +444,7 @@ fn a_head_needs_each_required_check_and_one_real_pass() {
                 "Queued: Wait(…`build *` yet, which is required",
             ),
             (|case| case.facts.patterns.require = vec!["orc/*".into()], "Queued: Merge"),
+            (hide, "Queued: Merge"),
             (skip, "Queued: Wait(all its checks were skipped"),
             (waive, "Queued: Merge { method: FastForward, is_waived: true }"),
         ],
@@ -444,7 +461,10 @@ fn a_moved_target_is_merged_into_the_branch_in_turn() {
     check(
         usual,
         &[
-            (|_| {}, "Queued: Order(CommitOrder { parents: [moved, 0123456789abcdef], is_merge: true"),
+            (
+                |_| {},
+                "Queued: Order(CommitOrder { parents: [moved, 0123456789abcdef], is_merge: true…Merge orc-agent/issue-1 into main",
+            ),
             (|case| case.facts.known.is_behind = Some(true), "Queued: Wait(an older pull request"),
             (|case| case.set_built(&["moved", HEAD], Some("merge")), "Queued: Push"),
             (|case| case.set_built(&["moved", HEAD], None), "Queued: GiveBack…conflicts with main in a.py"),
