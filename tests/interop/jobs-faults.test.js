@@ -61,7 +61,9 @@ test("no commit gets a false verdict, and no deployment runs twice", { skip: pro
 /** Checks the verdict of a commit's run. Returns the id of a retry, if a person would start one. */
 async function judge(team, commit, counts) {
   const { runId, isBroken, sha, retries = 0 } = commit;
-  const run = await eventually("the run ends", () => team.cluster.ended(runId), WITHIN_MS);
+  const run = await eventually("the run ends", () => team.cluster.ended(runId), WITHIN_MS).catch(async () =>
+    assert.fail(`the run does not end: ${await team.orc("runs", "explain", runId)}`),
+  );
   const { items } = await team.cluster.call("GET", `/runs/${runId}/logs?q=continues`);
   counts.restarts += items.length;
   if (run.error?.code === "WORKSPACE_LOST") {
@@ -88,8 +90,11 @@ async function judge(team, commit, counts) {
 async function disturb(team, counts, signal) {
   const start = (name, disk) => team.worker(name, { disk, slots: 3 });
   const workers = ["a", "b", "c"].map((name) => start(name, team.smallDisk(32)));
+  const gone = [];
   for (; !signal.aborted; counts.faults++) {
     await sleep(FAULT_INTERVAL_MS);
+    // Work that cannot be repeated waits for its worker, until a person says that the machine is gone.
+    for (const name of gone.splice(0)) await team.cluster.orc(["component", "deregister", name, "--yes"]);
     const [place, fault] = [counts.faults % 3, ["kill", "fill", "replace", "drain"][counts.faults % 4]];
     const { name, disk, kill } = workers[place];
     if (fault === "fill") {
@@ -102,6 +107,7 @@ async function disturb(team, counts, signal) {
     for (const entry of fault === "replace" ? readdirSync(disk) : []) {
       rmSync(join(disk, entry), { recursive: true, force: true, maxRetries: 5 });
     }
+    if (fault === "replace") gone.push(name);
     workers[place] = start(fault === "replace" ? `w${counts.faults}` : name, disk);
   }
 }
