@@ -220,7 +220,7 @@ sim: simulator ## simulated clusters under faults, checked: SEED=7 for one, SEED
 git-histories: simulator ## laws 9 to 11 over SEEDS=100 seeds, each with 50 generated histories of repositories; SEED=7 for one
 	$(SIMULATE) --git $(call CHOSEN_SEEDS,100) $(ARGS)
 
-landings: simulator ## law 12 over SEEDS=64 seeds, each with 48 issues that agents resolve; SEED=7 for one
+landings: simulator ## law 12 over SEEDS=64 seeds, each with 51 issues that agents resolve; SEED=7 for one
 	$(SIMULATE) --git --land $(call CHOSEN_SEEDS,64) $(ARGS)
 
 sim-breaks: simulator ## laws 4 and 10 over SEEDS=32 seeds, each with 12 breaks or outages of up to 120 s; SEED=7 for one
@@ -241,5 +241,5 @@ git-record-check: calm-histories
 	@diff tests/interop/gitea/histories.jsonl $(CALM_HISTORIES) || \
 	  { echo "error: the histories for Gitea have other results now: if these are right, run make git-record" >&2; exit 1; }
 
-mutants: ## whether the simulation finds 30 planted bugs, each within SEEDS=64; ARGS="--bug NAME" for one
+mutants: ## whether the simulation finds 33 planted bugs, each within SEEDS=64; ARGS="--bug NAME" for one
 	@$(MAKE) --no-print-directory sim PATCHED=1 ARGS="--mutants $(or $(SEEDS),64) $(ARGS)"

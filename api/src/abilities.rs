@@ -52,6 +52,7 @@ abilities! {
     CHECKOUT "orc.checkout" = "1" ["checkout", "confined"] "checks out commits (a current `orc worker` with git does)";
     MERGE "orc.checkout.merge" = "1" [] "checks out merges (a current `orc worker` with git does)";
     REVIEW "orc.review" = "1" [] "runs reviews (a current `orc worker` with git does)";
+    REPO_ONTO "orc.repo.onto" = "1" [] "moves a landing's commit onto another one (a current `orc worker --allow repo` does)";
     REPORTS "orc.reports" = "1" ["reports"] "reads test reports (a current `orc worker` does)";
     STRICT_REPORTS "orc.reports.strict" = "1" ["strictReports"]
         "fails a step for its test report (a current `orc worker` does)";

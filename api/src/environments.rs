@@ -26,6 +26,9 @@ pub struct SetEnvironment {
     /// The `aud` of the identity tokens that deployments get. An empty text stops these tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audience: Option<String>,
+    /// The host's own workflows that must pass on a commit before it is deployed, such as `.github/workflows/ci.yml`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<Vec<String>>,
     /// Ends the hold of a restored cluster. The body then has no other field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub release: bool,
@@ -50,6 +53,9 @@ pub struct EnvironmentView {
     /// The `aud` of the identity tokens. Without it, deployments get none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audience: Option<String>,
+    /// The host's own workflows that must pass on a commit before it is deployed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub after: Vec<String>,
     /// The `sub` of the identity tokens, if there is an audience.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,

@@ -63,4 +63,7 @@ pub struct RepoActionResult {
     /// Why the action failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<ErrorBody>,
+    /// For `repo.land`, the logs of failed checks by their paths. The worker stores them as the output `logs`.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub logs: std::collections::BTreeMap<String, String>,
 }

@@ -104,6 +104,24 @@ pub struct FileVerdictView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run_id: Option<String>,
     /// `passed`, `failed`, `running`, `waiting`, `cancelled`, `skipped`, or `missing` if only the target branch of a
-    /// pull request has the file.
+    /// pull request has the file. A workflow of the host's own CI has `none` while it has no run.
     pub status: String,
+    /// The page of the run, for a workflow of the host's own CI.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
+    /// The first failed jobs of that run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_jobs: Vec<HostJobView>,
+}
+
+/// A job of the host's own CI.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct HostJobView {
+    /// The name of its check.
+    pub name: String,
+    /// Its page on the host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
 }

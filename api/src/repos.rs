@@ -118,6 +118,13 @@ pub struct RepoSettings {
     /// The longest `timeout` of a fork's run or step. 0 selects the default, 6 hours.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fork_timeout: Option<Millis>,
+    /// The fork that gets the branches of agents, such as `bot/shop`. `auto` stands for the fork of the token's
+    /// account, which is created if necessary. An empty text removes the setting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agent_fork: Option<String>,
+    /// Accepts that the host's CI runs the commits of agents with its secrets. Agents then also get its logs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub share_ci_secrets: Option<bool>,
 }
 
 macro_rules! debug_without_fields {
@@ -173,6 +180,12 @@ pub struct RepoView {
     /// How often the cluster asks the host for new commits, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub poll_ms: Option<u64>,
+    /// The fork that gets the branches of agents.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agent_fork: Option<String>,
+    /// Whether the host's CI may run the commits of agents with its secrets.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub share_ci_secrets: bool,
     /// Whether the repository has an address for notifications.
     pub notifies: bool,
     /// Whether the answering node lacks the key that decrypts the repository's credentials.

@@ -1,4 +1,4 @@
-//! The results of the tests that a script has reported in JUnit files.
+//! The results of the tests that a script has reported in JUnit files, or has printed before it failed.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct TestReport {
-    /// The number of tests, including failed and skipped ones.
+    /// The number of tests, including failed and skipped ones. It is 0 if the failures were read from the script's
+    /// output, which does not tell.
     pub total: u32,
     /// The number of tests with a failure or an error.
     pub failed: u32,

@@ -121,7 +121,8 @@ pub use crate::model::question::{
     TASK_PARKED,
 };
 pub use crate::model::repository::{
-    Grants, HostKind, Repository, RepositoryCommand, RepositoryEvent, RepositoryRejection, RepositorySettings,
+    AgentFork, Grants, HostKind, Repository, RepositoryCommand, RepositoryEvent, RepositoryRejection,
+    RepositorySettings,
 };
 pub use crate::model::reservation::WorkerTokens;
 pub use crate::model::rights::{NOT_GRANTED, Rights};

@@ -121,6 +121,10 @@ pub enum RuleChange {
     RunsHaveNumbers,
     /// A job stores seals, and starts again from the last one with new results. Jobs on older workers keep their record.
     JobsAreSealed,
+    /// The session of an item with a key belongs to that key, and not to the item's position.
+    SessionsFollowKeys,
+    /// A landing keeps its ledger in a comment, and the trigger `failure` knows the host's own workflows.
+    LandingsKnowTheHost,
 }
 
 impl RuleChange {
@@ -168,7 +172,9 @@ impl RuleChange {
             | RuleChange::ChangesFollowEnvironments
             | RuleChange::RemovedRefsStopCounting
             | RuleChange::RunsHaveNumbers
-            | RuleChange::JobsAreSealed => Rules::V7,
+            | RuleChange::JobsAreSealed
+            | RuleChange::SessionsFollowKeys
+            | RuleChange::LandingsKnowTheHost => Rules::V7,
         }
     }
 }

@@ -8,6 +8,7 @@ steps:
     repeat: { until: output.land.done, max: 5 }
     steps:
       - id: code
+        files: [{ from: "${{ repeat.previous.land.logs }}" }]
         agent:
           provider: claude-code
           session: dev

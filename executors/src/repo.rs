@@ -1,30 +1,35 @@
 //! The actions `repo.*`. A node calls the repository's host, so the worker has no token. The worker builds the
 //! commits of a pull request, and waits through outages. See decisions 079 and 101.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use orc_api::repo_actions::{
     COMMENT, GET_ISSUE, HOST_UNAVAILABLE, LAND, MERGE, MERGE_REFUSED, PULL_REQUEST, REVIEW, RepoAction,
 };
-use orc_api::{Change, ErrorBody, LogStream, codes};
+use orc_api::{Change, ErrorBody, LogStream, abilities::REPO_ONTO, codes};
 use orc_client::{Client, TaskCtx, TaskError, Worker};
 use orc_internal::commit_order::CommitOrder;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::change::upload;
 use crate::checkout::commit::{self, Built};
 use crate::setup::transfer_failed;
 use crate::store_outage::{Work, wait_out};
 
+/// The name of a landing's output and artifact.
+const LOGS: &str = "logs";
 const OUTAGE_MAX: Duration = Duration::from_secs(300);
 /// A host refuses a merge while it examines a new commit.
 const EXAMINATION_MAX: Duration = Duration::from_secs(60);
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// How many commits one attempt of a landing builds.
-const ORDERS_MAX: usize = 3;
+const ORDERS_MAX: usize = 4;
 
 pub(crate) fn register(worker: Worker) -> Worker {
+    let worker = worker.label(REPO_ONTO.label, REPO_ONTO.value);
     [PULL_REQUEST, LAND, MERGE, COMMENT, REVIEW, GET_ISSUE]
         .into_iter()
         .fold(worker, |worker, name| worker.task_fn(name, handle))
@@ -44,7 +49,7 @@ async fn handle(ctx: TaskCtx, payload: Value) -> Result<Value, TaskError> {
             author: ctx.alive_while(Box::pin(author(&ctx, client, &request))).await?,
             seconds: ctx.setup().and_then(|setup| setup.requested_at).unwrap_or_default().0 / 1000,
             message: payload["title"].as_str().unwrap_or_default().to_owned(),
-            existing: None,
+            ..CommitOrder::default()
         };
         request = ctx.alive_while(Box::pin(fulfil(&ctx, client, &payload, &order))).await?;
     }
@@ -109,7 +114,7 @@ async fn fulfil(
     request.token = ctx.token();
     // An older node refuses this field.
     if ctx.action() == LAND {
-        request.parents.clone_from(&order.parents);
+        request.parents = order.inputs();
     }
     match built {
         Built::Commit { pack, .. } if pack.len() > RepoAction::PACK_BYTES_MAX => return Err(too_large()),
@@ -161,7 +166,11 @@ async fn perform(ctx: &TaskCtx, client: &Client, request: &RepoAction) -> Result
     loop {
         let is_last = ctx.is_cancelled();
         let (output, error) = match client.artifacts().act_on_repository(ctx.task_id(), request).await {
-            Ok(result) => (result.output, result.error),
+            Ok(result) if result.logs.is_empty() => (result.output, result.error),
+            Ok(mut result) => {
+                result.output[LOGS] = Box::pin(store_logs(ctx, &result.logs)).await;
+                (result.output, result.error)
+            }
             Err(error) if error.is_retryable() => {
                 (Value::Null, Some(ErrorBody::new(HOST_UNAVAILABLE, error.to_string())))
             }
@@ -189,6 +198,22 @@ async fn perform(ctx: &TaskCtx, client: &Client, request: &RepoAction) -> Result
         tokio::select! {
             () = tokio::time::sleep(PAUSE_MIN.max(began.elapsed() / 5)) => {}
             () = ctx.cancelled() => {}
+        }
+    }
+}
+
+/// Returns the reference of the artifact. The feedback has excerpts, so a round is worth its price without the files.
+async fn store_logs(ctx: &TaskCtx, logs: &BTreeMap<String, String>) -> Value {
+    let files: Vec<(&str, &[u8])> =
+        logs.iter().map(|(path, text)| (path.as_str(), text.as_bytes())).collect();
+    match upload(ctx, LOGS, &files).await {
+        Ok(reference) => json!(reference),
+        Err(error) => {
+            ctx.log_to(
+                &LogStream::System,
+                format!("Warning: the logs of the checks are not stored: {}", error.message),
+            );
+            Value::Null
         }
     }
 }

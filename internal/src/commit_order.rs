@@ -17,9 +17,18 @@ pub struct CommitOrder {
     /// For a change, a parent that is the result if its merge with the base has the change's tree.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub existing: Option<String>,
+    /// The result is merged with this commit, which becomes its only parent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub onto: Option<String>,
 }
 
 impl CommitOrder {
     /// The field of a node's output that has the order.
     pub const OUTPUT: &str = "order";
+
+    /// The commits that a worker's answer names. An older worker leaves out `onto`, so its commit fits no such order.
+    #[must_use]
+    pub fn inputs(&self) -> Vec<String> {
+        self.parents.iter().chain(&self.onto).cloned().collect()
+    }
 }

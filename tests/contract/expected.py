@@ -81,6 +81,8 @@ INVALID_BODIES = [
     ("an address has its own syntax", "PUT /identity", "^an issuer is"),
     ("an address must fit its host", "POST /repos", "--poll"),
     ("submodules need a host", "POST /repos|PATCH /repos/{repo}", "^a grant of submodules needs"),
+    ("a fork needs a host", "PATCH /repos/{repo}", "^a plain git repository has no forks"),
+    ("workflows need a host", "PUT /repos/{repo}/environments/{environment}", "^`after` needs the workflows"),
     ("an app needs a key and GitHub", "POST /repos(/{repo}/repair)?", "^an app needs its|^only GitHub has apps"),
     ("a manual run must fit its ref", "POST /repos/{repo}/runs", "^inputs belong to|its full id|not contain the"),
     ("a fork's files stay unread", "GET /repos/{repo}/files", "not a pull request$"),

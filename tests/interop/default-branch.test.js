@@ -78,7 +78,7 @@ function testLandings() {
     const prepared = prepare(host);
     await host.open("echo new > file");
     const run = await runOf(host);
-    const waits = () => /needs a writer's approving review/.test(host.pull(1).body);
+    const waits = () => /needs a writer's approving review/.test(host.pull(1).state);
     await Promise.all([prepared, awaitInRun(run, "the pull request waits", waits)]);
     return { host, run };
   }

@@ -2,20 +2,17 @@
 // of GitHub. The cases are G1, A1, A4, O2 and O3.
 
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 
-import { HOSTS, MERGE, shareGitea } from "./changes/hosts.js";
-import { eventually, scope, startCluster } from "./cluster.js";
+import { MERGE, shareGitea } from "./changes/hosts.js";
+import { CI, LAND, connectGitHub, propose, until, workflow } from "./changes/landings.js";
+import { scope, startCluster } from "./cluster.js";
 import { startRunner } from "./gitea/runner.js";
 
-const LAND = readFileSync(new URL("changes/land.yaml", import.meta.url), "utf8");
-const workflow = (name, on) => `name: ${name}\non: ${on}\njobs:\n  test:\n    runs-on: ubuntu-latest\n    steps:\n      - run: "true"\n`;
-const CI = { ".github/workflows/ci.yml": workflow("CI", "pull_request") };
 const ignoring = (...ignore) => LAND.replace("with: {", `with: { checks: ${JSON.stringify({ ignore })},`);
 
 const file = scope();
-let [cluster, count] = [undefined, 0];
+let cluster;
 
 before(async () => {
   cluster = await startCluster(file, { access: true });
@@ -23,41 +20,16 @@ before(async () => {
 });
 after(() => file.close());
 
-const until = (what, probe) => eventually(what, probe, 180_000, 300);
-
-/** The agent's pull request for a new issue. Each of its rounds adds a commit. */
-async function propose(host) {
-  const issue = await host.open("echo $round > fix");
-  const { number } = await until("it has a pull request", async () => (await host.pulls()).find(({ branch }) => branch.includes(`issue-${issue}-`)));
-  const read = () => host.pull(number);
-  return {
-    number,
-    head: (earlier) => until("it has a new head", async () => (await read()).sha !== earlier && (await read()).sha),
-    approve: (commit) => host.review(number, "ann", false, { commit }),
-    shows: (state) => until(`it shows ${state}`, async () => assert.match((await read()).body, state) ?? true),
-    merged: () => until("it is merged", () => host.isMerged(number)),
-    answer: () => until("the agent answers", async () => (await host.pullComments(number))[0]?.body),
-  };
-}
-
-async function onGitHub(t, files) {
-  const host = await HOSTS.github(t, cluster, { ".orc/land.yaml": LAND, ...files }, `hub/shop${count++}`);
-  host.repository.issues.length = 100;
-  t.after(() => assert.deepEqual(host.double.violations.filter((text) => !/^POST \S+\/(issues|pulls): /.test(text)), []));
-  /** A whole run with one job. */
-  const run = (sha, name, conclusion, event) => {
-    const started = host.double.startRun(sha, name, event);
-    started.job("build", conclusion);
-    started.end(conclusion);
-  };
-  return { host, run, github: host.double, pull: await propose(host) };
-}
+const onGitHub = async (t, files) => {
+  const site = await connectGitHub(t, cluster, files);
+  return { ...site, pull: await propose(site.host) };
+};
 
 describe("the checks of a landing", { concurrency: true }, () => {
-  test("on Gitea, a workflow tests each round, and a commit that skips it does not land", async (t) => {
+  test("on Gitea and without an owner's token, a workflow tests each round, and a commit that skips it does not land", async (t) => {
     const connect = await shareGitea(t, { hasActions: true });
     const others = { ".github/workflows/welcome.yml": workflow("Welcome", "{ pull_request: { types: [opened] } }") };
-    const host = await connect(t, cluster, { ".orc/land.yaml": LAND, ".orc/merge.yaml": MERGE, ...CI, ...others });
+    const host = await connect(t, cluster, { ".orc/land.yaml": LAND, ".orc/merge.yaml": MERGE, ...CI, ...others }, "bot");
     const [runner, pull] = [await startRunner(host.repository), await propose(host)];
     const job = () => until("Gitea has a job", runner.take);
     const first = await pull.head();

@@ -51,10 +51,10 @@ async function propose(host, script) {
   return { host, issue, run, number, branch };
 }
 
-/** Waits until the description shows a state for a head other than `earlier`, and returns that head. */
+/** Waits until the landing's comment shows a state for a head other than `earlier`, and returns that head. */
 const waits = (pull, state, earlier) =>
   until(`#${pull.number}: ${state}`, async () => {
-    const { sha, body } = await read(pull);
+    const { sha, state: body } = await read(pull);
     assert.match(body, state);
     return sha !== earlier && body.includes(sha) && sha;
   });
@@ -160,14 +160,14 @@ describe("landings", { concurrency: true }, () => {
 });
 
 function testConflicts(host) {
-  test("a conflict in text and one in meaning go back to the agent, and each resolution needs a new review", async () => {
+  test("a conflict in text goes back to the agent before a review, and one in meaning after it", async () => {
     const [text, meaning] = [
       await propose(host, rounds("echo second > text", "grep -q '^<<<<<<<' text && echo both > text")),
       await propose(host, rounds("echo library > caller", "[ -e library ] || mv caller adapted")),
     ];
     const reviewed = [await waits(text, UNREVIEWED), await waits(meaning, UNREVIEWED)];
     const tip = await host.push({ text: "first\n", library: null });
-    await Promise.all([approve(text, reviewed[0]), approve(meaning, reviewed[1])]);
+    await approve(meaning, reviewed[1]);
     const revised = [await waits(text, UNREVIEWED, reviewed[0]), await revision(meaning)];
     assert.match((await answers(text)).join(), /conflicts with main in text/);
     assert.match((await answers(meaning)).join(), /Merged with the newest commit of main, the pull request fails/);
@@ -249,7 +249,7 @@ function testPushesOfPeople(host) {
       const pull = await propose(host, `echo ${Boolean(pushed)} > round$round`);
       const first = await waits(pull, UNREVIEWED);
       const head = pushed ? host.push(pushed, pull.branch) : first;
-      await until("the landing knows the head", () => host.pull(pull.number).body.includes(head));
+      await until("the landing knows the head", () => host.pull(pull.number).state.includes(head));
       await host.say(pull.number, "ann", "/orc go on");
       await revision(pull);
       host.git("update-ref", `refs/heads/${pull.branch}`, first);
@@ -670,20 +670,17 @@ function duringMerge({ double }, act) {
 }
 
 function testLatePushes(host) {
-  test("a push of the last moment never lands untested, and the wait for the host's rule tests nothing again", async () => {
+  test("a push of the last moment is reported, and never lands untested under the host's rule", async () => {
     host.allowFastForward(false);
     host.double.protection = undefined;
+    beforeRequest(host, /\/merge$/, () => host.push({ unguarded: "" }));
+    const overtaken = await queueBranch(host, "overtaken-merge");
+    await assert.rejects(obeyed(overtaken), { actual: "failed" });
+    assert.match((await answers(overtaken)).join(), new RegExp(`main had moved.* revert ${main(host).slice(0, 12)}`));
+
+    host.double.protection = { contexts: ["other"], strict: true };
     beforeRequest(host, /\/merge$/, () => host.push({ last: "" }));
     const pull = await queueBranch(host, "guarded");
-    const namesRule = ({ body }) => body.includes("Require branches to be up to date");
-    await until("the landing names the rule", () => host.pullComments(pull.number).some(namesRule));
-    host.push({ meanwhile: "" });
-    const count = host.double.requests.length;
-    const readsRules = ({ path }) => path.endsWith("/rules/branches/main");
-    await until("the landing has read the rules", () => host.double.requests.slice(count).some(readsRules));
-    assert.equal(host.pull(pull.number).sha, pull.sha);
-
-    host.double.protection = { contexts: ["other"], strict: true, isHidden: true };
     assert.deepEqual(await obeyed(pull), []);
     await assertTested(pull);
     assert.ok(host.repository.file(host.pull(pull.number).sha, "last"));

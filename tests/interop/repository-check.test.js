@@ -82,7 +82,7 @@ test("each missing right of the token is named", async (t) => {
   await repo.allow(bot, "write");
   await finds({ account: /must be an administrator/, hook: /manage the hooks/ });
   await repo.allow(bot, "read");
-  await finds({ token: /write the branches and pull requests/, account: /administrator/, hook: /hooks/ });
+  await finds({ token: /write the branches and pull requests/, account: /administrator/, hook: /hooks/ }, { rules: /limits who may merge/ });
 });
 
 test("pull requests that are turned off are named", async (t) => {
@@ -95,11 +95,11 @@ test("a host that could merge an untested push is named with its setting", async
   const allow = (isAllowed) => repo.call("PATCH", "", { has_pull_requests: true, allow_fast_forward_only_merge: isAllowed });
   t.after(() => repo.call("DELETE", "/branch_protections/ma*").then(() => repo.push(FILES)));
   await allow(false);
-  await finds({ merge: /host refuses a fast-forward.*`Fast-forward only`/ });
+  await finds({}, { merge: /the host's `merge`, which could take in a push.*`Fast-forward only`/ });
   await allow(true);
   await repo.push({ ".orc/issue.yaml": ISSUE.replace("with: {", "with: { method: squash,") });
   await repo.call("POST", "/branch_protections", { rule_name: "ma*", enable_push: true, block_on_outdated_branch: true });
-  await finds({ merge: /`method` rules out.*`Disable Push`/ });
+  await finds({}, { merge: /the host's `squash`, which could take in a push.*`Disable Push`/ });
   await repo.call("PATCH", "/branch_protections/ma*", { enable_push: false });
   await finds({});
 });
@@ -185,7 +185,8 @@ for (const [name, start] of Object.entries({ "hub/shop": startGitHub, "lab/web/s
     double.repository = new Repository(name);
     double.repository.commit(FILES);
     await connect(cluster, { url: new URL(`/${name}`, double.url).href, owner: double }, ["--agent", "--poll=1m"]);
-    assert.equal((await check(name, "--create-labels")).status, "ok");
+    // A push would pass by the merge commit of GitLab's default method.
+    assert.equal((await check(name, "--create-labels")).status, start === startGitHub ? "ok" : "warning");
     assert.deepEqual([double.repository.labels, double.repository.pulls], [["agent"], []]);
     const merge = async () => (await check(name)).checks.find((each) => each.name === "merge");
     double.protection = { contexts: ["other"], push: Infinity };

@@ -355,7 +355,7 @@ describe("the work of lost runs", { concurrency: true }, () => {
     });
     host.repository.issues.length = 10;
     const shows = (pattern, number) =>
-      eventually(`#${number} says ${pattern}`, () => [host.pull(number), ...host.pullComments(number)].some(({ body }) => pattern.test(body)), 60_000);
+      eventually(`#${number} says ${pattern}`, () => [{ body: host.pull(number).state }, ...host.pullComments(number)].some(({ body }) => pattern.test(body)), 60_000);
     await host.open("echo > kept");
     await shows(/waits, because/, 1);
     await backUp();
@@ -369,6 +369,6 @@ describe("the work of lost runs", { concurrency: true }, () => {
 
     await restore();
     for (const number of [2, 3]) await shows(/no longer follows this pull request: it was lost in a restore/, number);
-    assert.match(host.pull(1).body, /waits, because/);
+    assert.match(host.pull(1).state, /waits, because/);
   });
 });

@@ -154,7 +154,7 @@ async function testThirdBlock(site) {
     await host.say(pull.number, "ann", `/orc merge ${pull.sha}`);
     await site.announce(pull.number);
   }
-  await until("the landing has read the review", () => host.isMerged(pull.number) || /still blocks/.test(read().body));
+  await until("the landing has read the review", () => host.isMerged(pull.number) || /still blocks/.test(host.pull(pull.number).state));
   assert.ok(!host.isMerged(pull.number));
   await site.say(pull.number, "ann", `/orc merge ${pull.sha}`);
   await until("the pull request is merged", () => host.isMerged(pull.number));
@@ -174,7 +174,7 @@ async function testAgent(site) {
   const first = await headAfter();
   if (host.double) {
     await site.say(first.number, "ann", `/orc merge ${first.sha}`);
-    await until("the landing waits", () => /a review agent has not answered/.test(host.pulls()[first.number - 1].body));
+    await until("the landing waits", () => /a review agent has not answered/.test(host.pull(first.number).state));
   }
   await site.announce(first.number);
   const { number, sha } = await headAfter(first.sha);

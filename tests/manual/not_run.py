@@ -127,6 +127,7 @@ NOT_RUN = {
         NotRun("node src/|npm test", "is run by `make test-js`", None),
         NotRun("Every step succeeded", "is the output of `make demo`", check_demo_summary),
     ],
+    "docs/agents/host-ci.md": [NotRun("orc |git ", "needs a git host with its own CI")],
     "docs/agents/issue-to-merge.md": [NotRun("name: ", "is run by tests/interop", check_workflow)],
     "docs/start.md": [
         NotRun("make demo", "builds the program"),

@@ -23,14 +23,19 @@ struct Written {
     recipes: Vec<Recipe>,
 }
 
-pub(super) fn run(out: &Out, root: &Path) -> Result<(), Failure> {
-    let Written { paths, kept, recipes } = write(root)?;
+/// `of_host` is the file of the host's own CI, which makes a second one needless.
+pub(super) fn run(out: &Out, root: &Path, of_host: Option<&str>) -> Result<(), Failure> {
+    let Written { paths, kept, recipes } = write(root, of_host.is_none())?;
     let files: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
     let languages: Vec<&str> = recipes.iter().map(|recipe| recipe.language).collect();
     let line = format!("Wrote {} for {}", files.join(" and "), languages.join(" and "));
     let result = json!({ "file": files[0], "files": files, "languages": languages });
     out.item(&result, &files.join("\n"), || line)?;
-    if let Some(path) = kept {
+    if let Some(path) = of_host {
+        note(&format!(
+            "{path} already tests pull requests, so a landing waits for its results. `--ci` adds tests of orc"
+        ));
+    } else if let Some(path) = kept {
         note(&format!(
             "warning: {} was kept. To test an agent's commit, it needs the trigger `pullRequest` and: {}",
             path.display(),
@@ -43,7 +48,7 @@ pub(super) fn run(out: &Out, root: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-fn write(root: &Path) -> Result<Written, Failure> {
+fn write(root: &Path, needs_tests: bool) -> Result<Written, Failure> {
     let [flow, tests] = ["issue.yaml", "ci.yaml"].map(|name| root.join(FOLDER).join(name));
     if let Some(found) = existing(&flow) {
         return Err(exists(&found));
@@ -54,7 +59,7 @@ fn write(root: &Path) -> Result<Written, Failure> {
         FLOW.lines().map(|line| if line.starts_with("sandbox:") { sandbox.as_str() } else { line }).collect();
     create(&flow, &(lines.join("\n") + "\n"))?;
     let mut paths = vec![flow];
-    if kept.is_none() {
+    if kept.is_none() && needs_tests {
         create(&tests, &render(&recipes, Some(&sandbox)))?;
         paths.push(tests);
     }
@@ -88,7 +93,7 @@ mod tests {
     /// Both files must list exactly `hosts`, and must compile without a warning.
     fn check(files: &[(&str, &str)], hosts: &str) {
         let folder = folder_with(files);
-        let paths = write(folder.path()).unwrap().paths;
+        let paths = write(folder.path(), true).unwrap().paths;
         assert_eq!(paths.len(), 2);
         for path in paths {
             let text = fs::read_to_string(&path).unwrap();
@@ -130,7 +135,7 @@ mod tests {
             let files = folder.path().join(FOLDER);
             fs::create_dir(&files).unwrap();
             fs::write(files.join(own), "mine").unwrap();
-            match write(folder.path()) {
+            match write(folder.path(), true) {
                 Ok(written) => assert_eq!(written.kept, Some(files.join(own))),
                 Err(error) => assert!(matches!(error, Failure::FileExists(_)), "{error}"),
             }

@@ -8,12 +8,11 @@ steps:
     repeat: { until: output.land.done, max: 10 }
     steps:
       - id: code
+        files: [{ from: "${{ repeat.previous.land.logs }}" }]
         agent:
           provider: claude-code
           session: dev
-          prompt: |
-            ${{ trigger.issue.text }}
-            ${{ repeat.previous.land.feedback }}
+          prompt: "${{ trigger.issue.text }}\n${{ repeat.previous.land.feedback }}"
           allowedTools: [Read, Edit, Write, Bash]
           ask: true
           change: { protect: [".*", ".*/**"], onto: "${{ repeat.previous.land.onto }}" }

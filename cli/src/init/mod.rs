@@ -1,6 +1,7 @@
 //! `orc init`: writes a first workflow file that installs and tests the project in a folder.
 
 mod agent;
+mod host_ci;
 mod node;
 mod project;
 mod python;
@@ -28,12 +29,23 @@ pub struct InitArgs {
     /// Also writes .orc/issue.yaml, which lets an agent resolve issues, and runs the tests in a sandbox
     #[arg(long)]
     agent: bool,
+    /// Writes .orc/ci.yaml although the host's own CI already tests pull requests
+    #[arg(long)]
+    ci: bool,
 }
 
 pub(crate) fn run(out: &Out, args: InitArgs) -> Result<(), Failure> {
     let root = args.folder.unwrap_or_default();
+    let of_host = host_ci::find(&root).filter(|_| !args.ci);
     if args.agent {
-        return agent::run(out, &root);
+        return agent::run(out, &root, of_host.as_deref());
+    }
+    if let Some(path) = of_host.filter(|_| existing(&root.join(FOLDER).join("ci.yaml")).is_none()) {
+        let line =
+            format!("Wrote nothing, because {path} already tests this project, and orc reads its results");
+        out.item(&json!({ "file": null, "languages": [], "hostCi": path }), "", || line)?;
+        out.hint("to let an agent resolve issues: orc init --agent. To run the tests in orc as well: orc init --ci");
+        return Ok(());
     }
     let (path, recipes) = write(&root)?;
     let file = path.display().to_string();

@@ -2,7 +2,7 @@
 
 use orc_client::{
     Client,
-    wire::{CheckRepo, RepoChecks},
+    wire::{CheckRepo, RepoChecks, RepoSettings},
 };
 
 use crate::{Failure, Global, Out, connect::with_timeout, doctor, output::note};
@@ -19,17 +19,30 @@ pub(super) async fn run(
     verdict(&report)
 }
 
-/// For `orc repo add --agent`, whose stdout has the new repository.
+/// For `orc repo add --agent`, whose stdout has the new repository. With `may_fork`, it keeps agents from the
+/// secrets of the host's CI.
 pub(super) async fn after_adding(
     global: &Global,
     out: &Out,
     client: &Client,
     name: &str,
+    may_fork: bool,
 ) -> Result<(), Failure> {
     let again = || {
         format!("the repository stays connected; to check it again: orc repo check {name} --create-labels")
     };
-    let report = request(global, client, name, true).await.map_err(|failure| failure.advise(again()))?;
+    let mut report = request(global, client, name, true).await.map_err(|failure| failure.advise(again()))?;
+    if may_fork && report.checks.iter().any(|check| check.name == "secrets" && check.status == "error") {
+        let mut settings = RepoSettings::default();
+        settings.agent_fork = Some("auto".to_owned());
+        match with_timeout(global, async { Ok(client.repos().set(name, &settings).await?) }).await {
+            Ok(_) => {
+                report =
+                    request(global, client, name, true).await.map_err(|failure| failure.advise(again()))?
+            }
+            Err(failure) => note(&format!("warning: the repository has no fork for agents: {failure}")),
+        }
+    }
     note(&text(&report));
     verdict(&report).map_err(|failure| failure.advise(again()))?;
     out.hint("next, if the tests of the default branch pass: add the label of the trigger to an issue");

@@ -68,7 +68,7 @@ pub(super) async fn add(global: &Global, out: &Out, client: &Client, args: AddAr
         actions.retain(|action| action != "agent" && action != LAND);
         actions.extend(["agent", LAND].map(str::to_owned));
     }
-    let mut body = AddRepo::default();
+    let (mut body, may_fork) = (AddRepo::default(), settings.agent_fork.is_none());
     body.settings = Some(settings);
     body.token = args.access.token(is_http.then_some(question))?;
     // The node has another working directory.
@@ -82,7 +82,7 @@ pub(super) async fn add(global: &Global, out: &Out, client: &Client, args: AddAr
         out.hint("to follow it: orc runs watch @last");
     }
     if args.agent {
-        return check::after_adding(global, out, client, &report.repo.name).await;
+        return check::after_adding(global, out, client, &report.repo.name, may_fork).await;
     }
     Ok(())
 }

@@ -43,6 +43,9 @@ pub enum EnvCommand {
         /// Gives the deployments an identity token for this audience, as `secrets.ORC_ID_TOKEN`
         #[arg(long, conflicts_with = "release")]
         audience: Option<String>,
+        /// Holds each deployment until these workflows of the host's own CI have passed on its commit
+        #[arg(long, value_name = "FILE", value_delimiter = ',', conflicts_with = "release")]
+        after: Option<Vec<String>>,
         /// Ends the hold that a restore from a backup has put on the environment
         #[arg(long, conflicts_with_all = ["branches", "tags", "approvers"])]
         release: bool,
@@ -66,12 +69,13 @@ pub struct Names {
     name: String,
 }
 
-const COLUMNS: [Column<EnvironmentView>; 9] = [
+const COLUMNS: [Column<EnvironmentView>; 10] = [
     column("ENVIRONMENT", |row, _| row.name.clone()),
     text_column("FROM", |row, _| sources(row)),
     optional_column("APPROVERS", |row, _| {
         if row.held { "held since a restore".to_owned() } else { row.approvers.join(", ") }
     }),
+    optional_column("AFTER", |row, _| row.after.join(", ")),
     optional_column("WORKERS", |row, _| row.workers.clone().unwrap_or_default()),
     optional_column("AUDIENCE", |row, _| row.audience.clone().unwrap_or_default()),
     column("DEPLOYED", |row, out| values::or_dash(row.deployed.as_ref().map(|last| deployment(last, out)))),
@@ -97,12 +101,13 @@ pub(super) async fn run(
             approvers,
             workers,
             audience,
+            after,
             release,
         } => {
             let mut body = SetEnvironment::default();
             [body.branches, body.tags] = [branches, tags].map(|list| list.map(ref_patterns));
             (body.approvers, body.release) = (approvers.map(without_empty), release);
-            (body.workers, body.audience) = (workers, audience);
+            (body.workers, body.audience, body.after) = (workers, audience, after.map(without_empty));
             let row =
                 with_timeout(global, async { Ok(repos.set_environment(&repo, &name, &body).await?) }).await?;
             let approval = match row.approvers.is_empty() {

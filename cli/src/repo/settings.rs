@@ -39,6 +39,12 @@ pub struct SettingsArgs {
     /// Lets checkouts read these repositories of the same host as submodules, such as acme/lib
     #[arg(long, value_name = "PATTERN", value_delimiter = ',')]
     grant_submodules: Option<Vec<String>>,
+    /// Pushes the branches of agents to this fork, whose commits get no secrets of the host's CI; auto creates one
+    #[arg(long, value_name = "PATH")]
+    agent_fork: Option<String>,
+    /// Accepts that the host's CI runs the commits of agents with its secrets
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    share_ci_secrets: Option<bool>,
     /// Shows the verdict of the default branch as an image that needs no token
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     public_badge: Option<bool>,
@@ -76,6 +82,7 @@ impl SettingsArgs {
         settings.grant_submodules = self.grant_submodules.map(without_empty);
         settings.public_badge = self.public_badge;
         settings.public = self.public;
+        (settings.agent_fork, settings.share_ci_secrets) = (self.agent_fork, self.share_ci_secrets);
         settings.max_running_tasks = self.max_running_tasks;
         settings.max_active_runs = self.max_active_runs;
         settings.max_live_runs = self.max_live_runs;

@@ -20,7 +20,7 @@ pub(super) const COLUMNS: [Column<RepoView>; 7] = [
     wide("URL", |repo, _| repo.url.clone()),
 ];
 
-pub(super) const VERDICT_COLUMNS: [Column<VerdictView>; 5] = [
+pub(super) const VERDICT_COLUMNS: [Column<VerdictView>; 6] = [
     text_column("REF", |verdict, _| short_name(&verdict.reference).to_owned()),
     column("VERDICT", |verdict, _| style::status(&verdict.status)),
     column("COMMIT", |verdict, _| short_sha(&verdict.sha)),
@@ -28,6 +28,11 @@ pub(super) const VERDICT_COLUMNS: [Column<VerdictView>; 5] = [
     text_column("FILES", |verdict, _| {
         let files = verdict.files.iter().map(|file| format!("{} {}", file.file, file.status));
         files.collect::<Vec<_>>().join(", ")
+    }),
+    optional_column("FAILED JOBS", |verdict, _| {
+        let jobs = verdict.files.iter().flat_map(|file| &file.failed_jobs);
+        let shown = jobs.map(|job| format!("{} {}", job.name, job.url.as_deref().unwrap_or_default()));
+        crate::output::terminal::visible(&shown.collect::<Vec<_>>().join(", "))
     }),
 ];
 
@@ -65,6 +70,8 @@ pub(super) fn details(repo: &RepoView, out: &Out) -> String {
         ("", repo.verdict.as_ref().and_then(|verdict| verdict.reason.clone()).unwrap_or_default()),
         ("badge", repo.badge_url.clone().unwrap_or_default()),
         ("public runs", on(repo.public)),
+        ("agent fork", repo.agent_fork.clone().unwrap_or_default()),
+        ("CI secrets", if repo.share_ci_secrets { "shared with agents" } else { "" }.to_owned()),
         ("trusted tags", repo.tags.join(", ")),
         ("hook", repo.hook_url.clone().unwrap_or_default()),
         ("poll", interval(repo.poll_ms)),

@@ -102,7 +102,9 @@ pub(super) async fn explain(out: &Out, client: &Client, id: &str) -> Result<(), 
 fn failed_tests(report: &RunReport) -> Option<String> {
     let failed = report.failed_step.as_ref()?;
     let tests = failed.tests.as_ref()?;
-    let mut lines = vec![format!("\nFailed tests of {} ({} of {}):", failed.path, tests.failed, tests.total)];
+    let count =
+        if tests.total == 0 { String::new() } else { format!(" ({} of {})", tests.failed, tests.total) };
+    let mut lines = vec![format!("\nFailed tests of {}{count}:", failed.path)];
     for test in &tests.failures {
         lines.push(format!("  {}", paint(Color::Red, &visible(&test.name))));
         let message = test.message.lines().filter(|line| !line.trim().is_empty());

@@ -40,6 +40,8 @@ impl Feature {
     pub const REPOSITORY_LIMITS: Feature = Feature { rules_min: Rules::V6, name: "a limit of a repository" };
     pub const PUBLIC_RUNS: Feature = Feature { rules_min: Rules::V6, name: "making runs public" };
     pub const PUBLIC_BADGE: Feature = Feature { rules_min: Rules::V6, name: "a public badge" };
+    pub const AGENT_SECRETS: Feature =
+        Feature { rules_min: Rules::V7, name: "a setting for the secrets of the host's CI" };
     pub const REF_PATTERNS: Feature =
         Feature { rules_min: Rules::V6, name: "a pattern with `!`, `?`, `[]` or `{}`" };
 
@@ -167,13 +169,14 @@ impl Command {
 fn environment_change(command: &RepositoryCommand) -> Vec<Text> {
     match command {
         RepositoryCommand::SetEnvironment { environment, change, .. } => {
-            let ProtectionChange { branches, tags, approvers, workers, audience } = change;
+            let ProtectionChange { branches, tags, approvers, workers, audience, after } = change;
             let settings = [
                 ("branches", branches.as_deref()),
                 ("tags", tags.as_deref()),
                 ("approvers", approvers.as_deref()),
                 ("workers", workers.as_ref().map(slice::from_ref)),
                 ("audience", audience.as_ref().map(slice::from_ref)),
+                ("after", after.as_deref()),
             ];
             let shown = settings.into_iter().filter_map(|(name, values)| {
                 let values = Vec::from_iter(values?.iter().map(|value| &**value));

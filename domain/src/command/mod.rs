@@ -638,6 +638,10 @@ impl RepositoryCommand {
                     (settings.limits != crate::RepositoryLimits::default())
                         .then_some(Feature::REPOSITORY_LIMITS),
                 )
+                .using(
+                    (settings.agent_fork.is_some() || settings.shares_secrets_with_agents)
+                        .then_some(Feature::AGENT_SECRETS),
+                )
                 .since(settings.fields_rules_min(), "the id of a repository")
                 .since(settings.grants.fields_rules_min(), Feature::SUBMODULE_GRANTS.name),
             RepositoryCommand::Remove { name } => Operation::RemoveRepository.on(name),
@@ -661,11 +665,21 @@ impl RepositoryCommand {
 
 impl DeliveryCommand {
     fn describe(&self) -> Description<'_> {
+        use crate::{Lineage, RefChange};
         match self {
             DeliveryCommand::Intake {
-                command: IntakeCommand::ReportLineage { lineage: crate::Lineage::Diverged, .. },
+                command:
+                    IntakeCommand::ReportLineage {
+                        lineage: Lineage::Diverged | Lineage::Red | Lineage::Untested,
+                        ..
+                    },
                 ..
             } => unaudited().since(Rules::V7, "this lineage"),
+            DeliveryCommand::Intake { command: IntakeCommand::Receive(pending), .. }
+                if pending.change == RefChange::FailedOnHost =>
+            {
+                unaudited().since(Rules::V7, "the failure of a workflow of the host")
+            }
             // Only a manual run has a caller.
             DeliveryCommand::Intake { repo, command: IntakeCommand::Receive(pending), .. } => {
                 Operation::RunRepository

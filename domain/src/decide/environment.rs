@@ -40,6 +40,10 @@ pub(super) fn set(state: &State, repo: &Text, name: &Text, change: &ProtectionCh
     let row = Environment { name: name.clone(), protection: protection.clone(), ..row };
     let mut events = reservation::set_workers(state, repo, &row, change.workers.as_ref())?;
     events.extend(set_audience(repo, &row, change));
+    events.extend(change.after.clone().filter(|after| *after != row.after).map(|after| {
+        let (name, environment) = (repo.clone(), name.clone());
+        Event::Repository(Box::new(RepositoryEvent::EnvironmentWorkflowsSet { name, environment, after }))
+    }));
     for (run, git) in waiting(state, repo, name) {
         if !protection.allows(state.rules(), git) {
             events.push(hold::failed(run, not_allowed(git, name)));
@@ -70,7 +74,7 @@ fn check_change(name: &str, change: &ProtectionChange) -> Result<(), Rejection> 
             "the audience of an environment has at most {TEXT_BYTES_MAX} ASCII characters, and no spaces"
         )));
     }
-    for list in [&change.branches, &change.tags, &change.approvers].into_iter().flatten() {
+    for list in [&change.branches, &change.tags, &change.approvers, &change.after].into_iter().flatten() {
         if list.len() > LIST_LENGTH_MAX || list.iter().any(|text| !(1..=TEXT_BYTES_MAX).contains(&text.len()))
         {
             return Err(Rejection::Invalid(format!(

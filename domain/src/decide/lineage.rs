@@ -4,13 +4,14 @@
 use alloc::{boxed::Box, format, string::String, vec, vec::Vec};
 
 use crate::{
-    Conclusion, DeliveryEvent, DeploymentOrder, Event, Failure, GitEvent, GitOrigin, Json, Lineage, OUTDATED,
-    OnConflict, RuleChange, Run, RunId, StartedBy, State, Text,
+    Conclusion, DeliveryEvent, DeploymentOrder, Environment, Event, Failure, GitEvent, GitOrigin, Json,
+    Lineage, OUTDATED, OnConflict, RuleChange, Run, RunId, StartedBy, State, Text,
     decide::{handler::end_event, hold},
 };
 
 /// The code of a deployment that fails, where [`OUTDATED`] would skip it.
 pub(crate) const DEPLOYMENT_OUTDATED: &str = "DEPLOYMENT_OUTDATED";
+const DEPLOYMENT_UNTESTED: &str = "DEPLOYMENT_UNTESTED";
 const OLDER_COMMIT: &str = "this older commit";
 
 /// Ends a queued deployment or rollback if a newer run has started in its environment.
@@ -80,6 +81,8 @@ fn decide(state: &State, run: &Run, lineage: Lineage) -> Option<Event> {
     let is_by_person = top.origin.by == StartedBy::Api;
     let reason = match (lineage, &row.latest) {
         (Lineage::Withdrawn, _) => withdrawn(git),
+        (Lineage::Red, _) => return Some(untested(run, row, "has failed on")),
+        (Lineage::Untested, _) => return Some(untested(run, row, "has no result for")),
         (Lineage::RolledBack, _) if !is_by_person => {
             format!("the environment `{name}` was rolled back from this commit")
         }
@@ -111,6 +114,14 @@ fn decide(state: &State, run: &Run, lineage: Lineage) -> Option<Event> {
         }
     };
     Some(refused(state, run, &reason, !is_by_person))
+}
+
+fn untested(run: &Run, Environment { name, after, .. }: &Environment, fault: &str) -> Event {
+    let message = format!(
+        "the environment `{name}` needs {}, and the host's CI {fault} this commit: once that has passed, retry the run",
+        after.join(" and ")
+    );
+    hold::failed(run, Failure::new(DEPLOYMENT_UNTESTED, message))
 }
 
 /// A block whose steps are all reused deploys nothing.

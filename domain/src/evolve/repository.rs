@@ -18,6 +18,10 @@ pub(super) fn changed(state: &mut State, event: &RepositoryEvent) {
             let key = crate::Environment::key(name, environment);
             state.environments.update(&key, |row| row.audience.clone_from(audience));
         }
+        RepositoryEvent::EnvironmentWorkflowsSet { name, environment, after } => {
+            let key = crate::Environment::key(name, environment);
+            state.environments.update(&key, |row| row.after.clone_from(after));
+        }
         RepositoryEvent::EnvironmentWorkersSet { name, environment, workers } => {
             super::reservation::workers_set(state, name, environment, workers.as_ref());
         }

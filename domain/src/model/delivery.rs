@@ -220,6 +220,7 @@ impl PendingDelivery {
                 RefChange::Due { .. }
                     | RefChange::Issue(_)
                     | RefChange::Failed(_)
+                    | RefChange::FailedOnHost
                     | RefChange::Unreviewed(_)
                     | RefChange::Commented(_)
             )
@@ -274,6 +275,9 @@ pub enum RefChange {
     Unreviewed(u64),
     /// The pull request with this number may have a new command.
     Commented(u64),
+    /// The host's own workflow that the delivery's ref names has failed on the default branch. Requires
+    /// [`Rules::V7`](crate::Rules::V7).
+    FailedOnHost,
 }
 
 impl RefChange {

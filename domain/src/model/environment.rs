@@ -27,6 +27,8 @@ pub struct Environment {
     pub audience: Option<Text>,
     /// `latest` and `rolled_back` as they were before the running deployment. `None` once that has acted.
     pub replaced: Option<Box<(Option<Deployment>, Vec<Text>)>>,
+    /// The paths of the host's own workflows that must have passed on a commit before it is deployed.
+    pub after: Vec<Text>,
 }
 
 layout! {
@@ -37,6 +39,7 @@ layout! {
     6 since V6: workers;
     7 since V6: audience;
     8 since V7: replaced;
+    9 since V7: after;
 }
 
 impl Environment {
@@ -101,6 +104,7 @@ pub struct ProtectionChange {
     pub workers: Option<Text>,
     /// An empty text clears [`Environment::audience`].
     pub audience: Option<Text>,
+    pub after: Option<Vec<Text>>,
 }
 
 layout! {
@@ -108,6 +112,7 @@ layout! {
     fixed: branches tags [approvers];
     4 since V6: workers;
     5 since V6: audience;
+    6 since V7: after;
 }
 
 /// Where the commit of a deployment stands in the history of its repository.
@@ -125,6 +130,10 @@ pub enum Lineage {
     Unordered,
     /// It lacks that commit, which another ref has deployed, and it is not evidently newer. Requires [`Rules::V7`].
     Diverged,
+    /// A workflow of [`Environment::after`] has failed on it. Requires [`Rules::V7`], like the next one.
+    Red,
+    /// Such a workflow was skipped or cancelled, or has not begun in time.
+    Untested,
 }
 
 /// One execution of a step with `environment`.

@@ -64,6 +64,17 @@ pub struct RepositorySettings {
     /// Whether a caller without a token may read the runs of the repository's files, and their logs.
     pub has_public_runs: bool,
     pub limits: crate::RepositoryLimits,
+    /// The repository that gets the branches of agents, so that the host's CI gives them no secrets.
+    pub agent_fork: Option<AgentFork>,
+    /// Whether an operator has accepted that the host's CI gives its secrets to the commits of agents.
+    pub shares_secrets_with_agents: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AgentFork {
+    pub id_on_host: u64,
+    /// The fork's name when it was set.
+    pub path: Text,
 }
 
 layout! {
@@ -74,6 +85,8 @@ layout! {
     5 since V6: has_public_badge;
     6 since V6: has_public_runs;
     7 since V6: limits;
+    8 since V7: agent_fork;
+    9 since V7: shares_secrets_with_agents;
 }
 
 impl RepositorySettings {
@@ -187,6 +200,7 @@ pub enum RepositoryEvent {
     EnvironmentReleased { name: Text, environment: Text },
     EnvironmentWorkersSet { name: Text, environment: Text, workers: Option<Text> },
     EnvironmentAudienceSet { name: Text, environment: Text, audience: Option<Text> },
+    EnvironmentWorkflowsSet { name: Text, environment: Text, after: Vec<Text> },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]

@@ -3,10 +3,12 @@
 use alloc::{format, string::String, vec::Vec};
 
 use crate::{
-    Artifact, ArtifactRejection, Component, Role, Rules, Run, State, StepIx, Task, TaskId, Workspace,
+    Artifact, ArtifactRejection, Component, Parent, Role, RuleChange, Rules, Run, State, StepIx, Task,
+    TaskId, Text, Workspace,
     model::checkpoint::{
         CHECKPOINT_LABEL, Checkpoint, CheckpointOwner, CheckpointPart, CheckpointSlot, CheckpointSubject,
     },
+    model::child::{chunk_of, place_in_chunk},
     model::job::{EFFECTS_SESSION, JOB_LABEL},
 };
 
@@ -152,8 +154,17 @@ impl State {
             return Ok(owner);
         }
         let (run, _) = self.run_and_step(task)?;
-        let path = self.path_of_run(self.workspace_holder(run)) + name;
-        let owner = CheckpointOwner::Session(self.top_level(run).id, path.into());
+        let (holder, top) = (self.workspace_holder(run), self.top_level(run).id);
+        let mut owner = CheckpointOwner::Session(top, (self.path_of_run(holder) + name).into());
+        // A session that began under earlier rules keeps its place.
+        if self.has(RuleChange::SessionsFollowKeys)
+            && self.checkpoint_files(&owner, CheckpointSubject::Conversation).is_empty()
+        {
+            owner = CheckpointOwner::Session(
+                top,
+                (self.path_by(holder, |item| self.item_key(item)) + name).into(),
+            );
+        }
         self.check_session(&owner, task.id).map(|()| owner)
     }
 
@@ -220,12 +231,27 @@ impl State {
         found.ok_or(ArtifactRejection::NoStep)
     }
 
+    /// The `key` of the item that a live child run executes.
+    pub fn item_key(&self, parent: &Parent) -> Option<&Text> {
+        let Role::Item { step, index } = parent.role else { return None };
+        let chunk = self.foreach_items.get(&chunk_of(parent.run, step, index))?;
+        chunk.items.get(place_in_chunk(index))?.given.key.as_ref()
+    }
+
     pub(crate) fn path_of_run(&self, run: &Run) -> String {
+        self.path_by(run, |_| None)
+    }
+
+    /// An item for which `key_of` has no key is named by its position.
+    fn path_by<'a>(&'a self, run: &'a Run, key_of: impl Fn(&Parent) -> Option<&'a Text>) -> String {
         let parents = self.with_ancestors(run).filter_map(|run| run.parent.as_deref());
-        let parents = parents.filter_map(|parent| Some((self.runs.get(&parent.run)?, parent.role)));
-        parents.fold(String::new(), |path, (outer, role)| match role {
+        let parents = parents.filter_map(|parent| Some((self.runs.get(&parent.run)?, parent)));
+        parents.fold(String::new(), |path, (outer, parent)| match parent.role {
             Role::Step(step) | Role::Round { step, .. } => format!("{}/{path}", self.id_of_step(outer, step)),
-            Role::Item { step, index } => format!("{}[{index}]/{path}", self.id_of_step(outer, step)),
+            Role::Item { step, index } => match key_of(parent) {
+                Some(key) => format!("{}[{}:{key}]/{path}", self.id_of_step(outer, step), key.len()),
+                None => format!("{}[{index}]/{path}", self.id_of_step(outer, step)),
+            },
             Role::Handler(job) => format!("({})/{path}", job.name()),
         })
     }

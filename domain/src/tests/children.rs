@@ -304,6 +304,25 @@ fn items_with_a_key_are_reused_in_any_position() {
 }
 
 #[test]
+fn the_session_of_an_item_follows_its_key() {
+    let sessions = |keys: [&str; 2]| {
+        let mut cluster = Cluster::new();
+        cluster.connect(ANN, 10, vec![]);
+        cluster.start(1, foreach(5, true, work()));
+        let items = keys.map(|key| Item { key: Some(key.into()), ..Item::new("0") });
+        cluster.evaluated(1, 0, Evaluation::Items(items.to_vec()));
+        let owner = |child| {
+            let task = cluster.state.tasks.get(&TaskId::Step(child, 0)).unwrap();
+            cluster.state.conversation_owner(task, Some("dev")).unwrap()
+        };
+        Vec::from_iter(cluster.children(1).into_iter().map(owner))
+    };
+    let (first, swapped) = (sessions(["a", "b"]), sessions(["b", "a"]));
+    assert_ne!(first[0], first[1]);
+    assert_eq!([&first[0], &first[1]], [&swapped[1], &swapped[0]]);
+}
+
+#[test]
 fn an_item_that_ends_with_a_group_returns_the_members_outputs() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);

@@ -177,6 +177,27 @@ fn a_withdrawn_deployment_fails_if_a_person_has_started_it() {
 }
 
 #[test]
+fn a_commit_that_the_hosts_ci_has_not_passed_is_not_deployed() {
+    for (lineage, fault) in [(Lineage::Red, "has failed on"), (Lineage::Untested, "has no result for")] {
+        let mut cluster = shop();
+        let change = ProtectionChange { after: Some(vec!["ci.yml".into()]), ..ProtectionChange::default() };
+        cluster.ok(RepositoryCommand::SetEnvironment {
+            name: REPO.into(),
+            environment: "prod".into(),
+            change,
+        }
+        .into());
+        deploy(&mut cluster, 1, tag("v1"), lineage);
+        let error = cluster.run(1).error.clone().expect("the run has failed");
+        assert_eq!((latest(&cluster), &*error.code), ("", "DEPLOYMENT_UNTESTED"));
+        assert!(
+            error.message.contains(&alloc::format!("needs ci.yml, and the host's CI {fault}")),
+            "{error:?}"
+        );
+    }
+}
+
+#[test]
 fn a_backport_deploys_only_for_a_person() {
     let mut cluster = shop();
     deploy(&mut cluster, 1, tag("v1.10.0"), Lineage::Unordered);

@@ -260,9 +260,9 @@ impl Baseline {
             // The node searches each upload for the secrets of other steps, but a patch has binary files only as
             // compressed deltas. The patch then replaces this upload.
             let added = Vec::from_iter(added_lines(&text).flatten().copied());
-            upload(ctx, &added).await?;
+            upload_patch(ctx, &added).await?;
         }
-        let mut change = Change::new(&self.base, tree, upload(ctx, &patch).await?);
+        let mut change = Change::new(&self.base, tree, upload_patch(ctx, &patch).await?);
         ctx.log_to(
             &LogStream::System,
             format!("Files changed since {:.12}: {}", change.base, file_count(&files)),
@@ -458,22 +458,33 @@ fn added_lines(patch: &[u8]) -> impl Iterator<Item = &[u8]> {
     patch.split_inclusive(|byte| *byte == b'\n').filter(|line| line.starts_with(b"+"))
 }
 
-async fn upload(ctx: &TaskCtx, patch: &[u8]) -> Result<ArtifactRef, TaskError> {
-    let (archive, store) = (archive(patch).map_err(failed)?, store(ctx)?);
-    let upload = Upload::artifact(ctx.task_id(), ctx.token(), Change::ARTIFACT);
+async fn upload_patch(ctx: &TaskCtx, patch: &[u8]) -> Result<ArtifactRef, TaskError> {
+    upload(ctx, Change::ARTIFACT, &[(Change::PATCH_FILE, patch)]).await
+}
+
+/// Stores an artifact of the task. Each file has a path and its content.
+pub(crate) async fn upload(
+    ctx: &TaskCtx,
+    name: &str,
+    files: &[(&str, &[u8])],
+) -> Result<ArtifactRef, TaskError> {
+    let (archive, store) = (archive(files).map_err(failed)?, store(ctx)?);
+    let upload = Upload::artifact(ctx.task_id(), ctx.token(), name);
     let send = || async { store.upload_file(&upload, archive.path()).await.map_err(upload_failed) };
     Ok(unless_cancelled(ctx, wait_out(ctx, Work::Done, send)).await??.reference())
 }
 
-fn archive(patch: &[u8]) -> io::Result<tempfile::NamedTempFile> {
-    let (mut archive, mut header) =
-        (tar::Builder::new(tempfile::NamedTempFile::new()?), tar::Header::new_gnu());
-    header.set_entry_type(tar::EntryType::Regular);
-    header.set_size(patch.len() as u64);
-    header.set_mode(0o644);
-    header.set_uid(0);
-    header.set_gid(0);
-    archive.append_data(&mut header, Change::PATCH_FILE, patch)?;
+fn archive(files: &[(&str, &[u8])]) -> io::Result<tempfile::NamedTempFile> {
+    let mut archive = tar::Builder::new(tempfile::NamedTempFile::new()?);
+    for (path, content) in files {
+        let mut header = tar::Header::new_gnu();
+        header.set_entry_type(tar::EntryType::Regular);
+        header.set_size(content.len() as u64);
+        header.set_mode(0o644);
+        header.set_uid(0);
+        header.set_gid(0);
+        archive.append_data(&mut header, path, *content)?;
+    }
     archive.into_inner()
 }
 

@@ -47,7 +47,7 @@ async fn the_patch_gives_the_same_tree_in_another_clone() {
     assert_eq!(["dummy-key", "other-key"].map(finds), [true, false]);
     assert_eq!(ignored, ["new.log", "out/"]);
     assert!(!parent.path().join("ran").exists());
-    let archive = fs::read(archive(&patch).unwrap().path()).unwrap();
+    let archive = fs::read(archive(&[(Change::PATCH_FILE, &patch)]).unwrap().path()).unwrap();
     fs::write(parent.path().join("patch"), Change::patch_in(&archive).unwrap()).unwrap();
     assert_eq!(shell(&parent.path().join("clone"), "git apply --cached ../patch; git write-tree"), tree);
 }

@@ -38,7 +38,7 @@ pub(crate) async fn build(
     let target = order.parents.iter().find(|parent| **parent != change.base).cloned();
     let base = Commit { sha: change.base.clone(), target, url: ".".to_owned(), ..Commit::default() };
     let (source, folder) = (Source::Node(ctx), temporary.path());
-    let fetched = match order.existing.as_slice() {
+    let fetched = match order.existing.clone().or(order.onto.clone()).as_slice() {
         [] => Fetch { source, commit: &base, depth: 1, folder }.without_files().await,
         existing => Box::pin(history::fetch(source, folder, &change.base, existing)).await,
     };
@@ -54,7 +54,12 @@ pub(crate) async fn build(
             return Ok(Built::Commit { sha: sha.clone(), pack: Vec::new() });
         }
     }
-    pack(folder, &tree, order).await.map_err(failed)
+    let Some(onto) = &order.onto else { return pack(folder, &tree, order).await.map_err(failed) };
+    let own = store(folder, &tree, &order.parents, order).await.map_err(failed)?;
+    match merge_trees(folder, onto, &own).await.map_err(failed)? {
+        Ok(tree) => pack(folder, &tree, order).await.map_err(failed),
+        Err(paths) => Ok(Built::Conflicts(paths)),
+    }
 }
 
 /// Builds the merge of the order's two parents.
@@ -77,6 +82,18 @@ async fn merge_in(source: Source<'_>, folder: &Path, order: &CommitOrder) -> io:
         return Ok(Built::Conflicts(Vec::new()));
     }
     deepen(&mut fetch, first, second).await?;
+    Ok(match (merge_trees(folder, first, second).await?, &order.existing) {
+        (Ok(tree), None) => pack(folder, &tree, order).await?,
+        (Ok(tree), Some(sha)) if resolve(folder, &format!("{sha}^{{tree}}")).await? == tree => {
+            Built::Commit { sha: sha.clone(), pack: Vec::new() }
+        }
+        (Ok(_), Some(_)) => Built::Conflicts(Vec::new()),
+        (Err(paths), _) => Built::Conflicts(paths),
+    })
+}
+
+/// Returns the tree of the merge, or its first files with a conflict.
+async fn merge_trees(folder: &Path, first: &str, second: &str) -> io::Result<Result<String, Vec<String>>> {
     let mut command =
         git::command(folder, &["merge-tree", "--write-tree", "--name-only", "--no-messages", "-z"]);
     let output = command.arg(first).arg(second).output().await?;
@@ -84,16 +101,9 @@ async fn merge_in(source: Source<'_>, folder: &Path, order: &CommitOrder) -> io:
         .take(1 + CONFLICTS_MAX)
         .map(|entry| String::from_utf8_lossy(entry).into_owned())
         .collect();
-    match (output.status.code(), entries.is_empty(), &order.existing) {
-        (Some(0), false, None) => pack(folder, &entries[0], order).await,
-        (Some(0), false, Some(sha)) => {
-            Ok(if resolve(folder, &format!("{sha}^{{tree}}")).await? == entries[0] {
-                Built::Commit { sha: sha.clone(), pack: Vec::new() }
-            } else {
-                Built::Conflicts(Vec::new())
-            })
-        }
-        (Some(1), false, _) => Ok(Built::Conflicts(entries.split_off(1))),
+    match (output.status.code(), entries.is_empty()) {
+        (Some(0), false) => Ok(Ok(entries.swap_remove(0))),
+        (Some(1), false) => Ok(Err(entries.split_off(1))),
         _ => Err(io::Error::other(format!(
             "the merge needs git 2.38 or newer, and a common ancestor: {}",
             String::from_utf8_lossy(&output.stderr).trim()
@@ -114,16 +124,22 @@ async fn apply(folder: &Path, base: &str, patch: &[u8]) -> io::Result<String> {
 }
 
 async fn pack(folder: &Path, tree: &str, order: &CommitOrder) -> io::Result<Built> {
-    let lines = |prefix: &str| order.parents.iter().map(|sha| format!("{prefix}{sha}\n")).collect::<String>();
-    let (parents, known) = (lines("parent "), lines("^"));
+    let parents = order.onto.as_ref().map_or(order.parents.as_slice(), std::slice::from_ref);
+    let sha = store(folder, tree, parents, order).await?;
+    let known: String = parents.iter().map(|sha| format!("^{sha}\n")).collect();
+    let pack = git::command(folder, &["pack-objects", "--quiet", "--revs", "--thin", "--stdout"]);
+    let pack = git::feed(pack, format!("{sha}\n{known}").as_bytes()).await?;
+    Ok(Built::Commit { sha, pack })
+}
+
+/// Returns the id of the new commit.
+async fn store(folder: &Path, tree: &str, parents: &[String], order: &CommitOrder) -> io::Result<String> {
+    let parents: String = parents.iter().map(|sha| format!("parent {sha}\n")).collect();
     let person = format!("{} {} +0000", order.author.as_deref().unwrap_or(AUTHOR_DEFAULT), order.seconds);
     let message = order.message.trim().replace('\0', "");
     let object = format!("tree {tree}\n{parents}author {person}\ncommitter {person}\n\n{message}\n");
     let store = git::command(folder, &["hash-object", "-w", "-t", "commit", "--stdin"]);
-    let sha = id(&git::feed(store, object.as_bytes()).await?);
-    let pack = git::command(folder, &["pack-objects", "--quiet", "--revs", "--thin", "--stdout"]);
-    let pack = git::feed(pack, format!("{sha}\n{known}").as_bytes()).await?;
-    Ok(Built::Commit { sha, pack })
+    Ok(id(&git::feed(store, object.as_bytes()).await?))
 }
 
 fn failed(error: io::Error) -> TaskError {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use orc_client::TaskCtx;
 use orc_client::wire::{LOG_LINE_BYTES_MAX, LogStream, cut_log_line};
+use orc_internal::failure_cause::{Cause, CauseReader};
 use orc_internal::redaction::{CUT_MARK, End};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -54,6 +55,8 @@ pub(super) struct Lines {
     is_held: bool,
     /// When the first line was held since a line was logged.
     held_since: Option<Instant>,
+    /// Reads each logged line, so it gets no secret that the worker knows.
+    cause: CauseReader,
 }
 
 impl Lines {
@@ -70,6 +73,7 @@ impl Lines {
             is_after_return: false,
             is_held: false,
             held_since: None,
+            cause: CauseReader::default(),
         }
     }
 
@@ -146,12 +150,13 @@ impl Lines {
         (self.tail, self.is_cut) = (None, false);
     }
 
-    /// Logs the last line if the stream ended without a line break.
-    pub(super) async fn end(mut self, exit: Exit) {
+    /// Logs the last line if the stream ended without a line break. Returns the cause of a failure.
+    pub(super) async fn end(mut self, exit: Exit) -> Cause {
         if !self.line.is_empty() {
             let exit = if self.is_held { Exit::Success } else { exit };
             self.log(exit).await;
         }
+        if exit == Exit::Success { Cause::default() } else { self.cause.finish() }
     }
 
     /// Adds the mask in the line, if there is one. Returns whether the line has nothing else.
@@ -205,6 +210,9 @@ impl Lines {
             if tail.is_some() {
                 // The library would otherwise log the end of the margin as the end of the line.
                 cut_log_line(text.to_mut());
+            }
+            if self.formatter.is_none() {
+                self.cause.push_line(&text);
             }
             self.ctx.log_in_turn(&self.stream, text).await;
         }

@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use orc_client::wire::{LogStream, codes, trace::TraceContext};
+use orc_client::wire::{FailedTest, LogStream, TestReport, codes, trace::TraceContext};
 use orc_client::{TaskCtx, TaskError};
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin, Command};
@@ -90,6 +90,9 @@ pub(crate) struct Program {
 /// How many bytes from the end of a program's output stream are kept by default.
 pub(crate) const TAIL_BYTES: usize = 64 * 1024;
 
+/// How much of the output an error quotes.
+const ERROR_BYTES: usize = 2048;
+
 /// The result of a program that has exited.
 #[derive(Debug)]
 pub(crate) struct Finished {
@@ -117,10 +120,30 @@ impl Finished {
         }
     }
 
+    /// The tests whose failures a runner has printed. A runner's own total is not read.
+    pub(crate) fn printed_failures(&self) -> Option<TestReport> {
+        let mut report = TestReport::default();
+        for printed in &self.stream_with_tests()?.cause.tests {
+            let mut test = FailedTest::default();
+            (test.name, test.message) = (printed.name.clone(), printed.message.clone());
+            report.failures.push(test);
+            report.failed += 1;
+        }
+        Some(report)
+    }
+
+    fn stream_with_tests(&self) -> Option<&Tail> {
+        [&self.stdout, &self.stderr].into_iter().find(|stream| !stream.cause.tests.is_empty())
+    }
+
     /// The error for an exit status other than 0.
     pub(crate) fn failure(&self) -> Option<TaskError> {
         let code = self.exit_code();
-        let message = || match self.quote(2048).trim() {
+        let quote = || {
+            self.stream_with_tests()
+                .map_or_else(|| self.quote(ERROR_BYTES), |stream| stream.excerpt(ERROR_BYTES))
+        };
+        let message = || match quote().trim() {
             "" => format!("exit code {code}"),
             printed => format!("exit code {code}: {printed}"),
         };

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use orc_internal::failure_cause::Cause;
 use orc_internal::redaction::{CUT_MARK, Cuts, End};
 use tokio::io::AsyncRead;
 use tokio::sync::watch;
@@ -30,11 +31,13 @@ pub(crate) struct Tail {
     max: usize,
     redaction: Redaction,
     pub(super) exit: Exit,
+    /// Empty unless the stream was logged, and its program has failed.
+    pub(super) cause: Box<Cause>,
 }
 
 impl Tail {
     pub(super) fn new(max: usize, redaction: Redaction) -> Self {
-        Self { bytes: VecDeque::new(), max, redaction, exit: Exit::Success }
+        Self { bytes: VecDeque::new(), max, redaction, exit: Exit::Success, cause: Box::default() }
     }
 
     /// Everything that was kept, as text. Invalid UTF-8 is replaced.
@@ -73,6 +76,11 @@ impl Tail {
         let text = readable(&quote);
         // A decoded escape can complete a secret.
         if text == quote { text } else { self.redaction.output(&text, End::Complete) }
+    }
+
+    /// The lines of the stream's failed tests, which read like the log.
+    pub(super) fn excerpt(&self, count: usize) -> String {
+        self.redaction.output(&readable(&self.cause.excerpt(count)), End::Complete)
     }
 
     /// Like [`Tail::last`], but the text may begin anywhere, and may contain secrets.
@@ -175,9 +183,9 @@ impl Reader {
         let (grace, chunks_max) =
             if self.is_relayed { (RELAY_GRACE, u32::MAX) } else { (grace, LATE_CHUNKS_MAX) };
         self.ending.send_replace(Some(Ending { began: Instant::now(), grace, chunks_max }));
-        let (tail, log) = (&mut self.task).await.unwrap_or_default();
+        let (mut tail, log) = (&mut self.task).await.unwrap_or_default();
         if let Some(log) = log {
-            log.end(exit).await;
+            *tail.cause = log.end(exit).await;
         }
         Tail { exit, ..tail }
     }

@@ -295,19 +295,40 @@ async fn conclude(
         }
         leave(ctx, Some(&finished), is_stopped, &output);
     };
+    let has_reports = reports.is_some();
     if let Some(reports) = reports {
         keep(&output);
         prepared.add_reports(reports, &mut output, &mut failure).await;
-        if result(&finished, &output).is_err() {
-            ctx.log_to(
-                &wire::LogStream::System,
-                "Warning: the output is too large to include the test report",
-            );
-            output.remove(wire::TestReport::OUTPUT);
-        }
+    }
+    if let Some(error) = failure.as_mut().filter(|_| !is_stopped) {
+        add_printed_failures(&finished, redaction, &mut output, error);
+    }
+    if output.contains_key(wire::TestReport::OUTPUT)
+        && (has_reports || failure.is_some())
+        && result(&finished, &output).is_err()
+    {
+        ctx.log_to(&wire::LogStream::System, "Warning: the output is too large to include the test report");
+        output.remove(wire::TestReport::OUTPUT);
     }
     let failure = prepared.finish(&mut output, failure, &keep).await;
     failure.map_or_else(|| result(&finished, &output), Err).inspect_err(|_| keep(&output))
+}
+
+/// Names the failed tests in a script's output, unless it has a report.
+fn add_printed_failures(
+    finished: &Finished,
+    redaction: &Redaction,
+    output: &mut Map<String, Value>,
+    error: &mut TaskError,
+) {
+    let has_report = output.get(wire::TestReport::OUTPUT).is_some_and(|report| !report.is_null());
+    let Some(mut report) = finished.printed_failures().filter(|_| !has_report) else { return };
+    // A mask may be younger than the line.
+    for text in report.failures.iter_mut().flat_map(|test| [&mut test.name, &mut test.message]) {
+        *text = redaction.line(text, End::Complete).into_owned();
+    }
+    error.message = format!("test {} failed; {}", report.headline().unwrap_or_default(), error.message);
+    output.insert(wire::TestReport::OUTPUT.to_owned(), serde_json::json!(report));
 }
 
 /// Hides masks in an error, which may quote a file. Outputs keep them, so that a printed line cannot change a result.

@@ -62,7 +62,9 @@ pub async fn act(gateway: Arc<Gateway>, call: Call) -> Answered {
     let pack = request.pack.and_then(|pack| STANDARD.decode(pack).ok());
     let commit = request.commit.zip(pack).map(|(sha, pack)| BuiltCommit { sha, pack });
     let report = WorkerReport { commit, parents: request.parents, conflicts: request.conflicts };
-    Ok(Reply::json(&gateway.repositories.act(&task, report, &gateway.actors()?.proposer).await?))
+    Ok(Reply::json(
+        &gateway.repositories.act(&task, report, &gateway.actors()?.proposer, &gateway.logs).await?,
+    ))
 }
 
 impl Gateway {

@@ -30,7 +30,7 @@ pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
     let body: AddRepo = call.json()?;
     let (changes, hook_base) = (body.settings.unwrap_or_default(), checked_base(body.hook_base)?);
     let unknown_kind = || Refusal::invalid("/host", "`host` is one of gitea, github, gitlab and git");
-    let advice = ssh_advice(&body.url);
+    let mut advice = Vec::from_iter(ssh_advice(&body.url));
     // This also refuses invalid settings before the host gets a hook.
     let RepositorySettings { poll, limits, .. } = changed(RepositorySettings::default(), &changes)?;
     let request = ConnectRequest {
@@ -55,6 +55,9 @@ pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
     if changes.public == Some(true) {
         gateway.require_rules(Feature::PUBLIC_RUNS).await?;
     }
+    if changes.share_ci_secrets == Some(true) {
+        gateway.require_rules(Feature::AGENT_SECRETS).await?;
+    }
     if changes.public_badge == Some(true) {
         gateway.require_rules(Feature::PUBLIC_BADGE).await?;
     }
@@ -68,8 +71,11 @@ pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
         ) => (gateway.named_repository(&name)?, earlier),
         (connection, _) => {
             let Connection { name, settings, mut credentials } = connection?;
-            let settings = changed(RepositorySettings { hook_base, ..settings }, &changes)?;
+            let mut settings = changed(RepositorySettings { hook_base, ..settings }, &changes)?;
             check_submodules(&settings)?;
+            if let Err(refusal) = gateway.set_agent_fork(&mut settings, &credentials, &changes).await {
+                advice.push(format!("the repository has no fork for agents: {}", refusal.detail()));
+            }
             credentials.notify_url = changes.notify.filter(|url| !url.is_empty());
             let sealed = cipher.seal_credentials(&name, &credentials);
             let hook_id = settings.hook_id.clone();

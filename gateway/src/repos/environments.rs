@@ -3,8 +3,11 @@
 use std::sync::Arc;
 
 use orc_api::{EnvironmentView, Page, SetEnvironment, codes};
-use orc_domain::{ProtectionChange, RepositoryCommand, RepositoryRejection, State, Text};
+use orc_domain::{
+    HostKind, ProtectionChange, Repository, RepositoryCommand, RepositoryRejection, State, Text,
+};
 use orc_services::render::environment::view;
+use orc_workflow::definition::repository::is_host_workflow_path;
 
 use crate::{
     Gateway,
@@ -31,13 +34,16 @@ pub async fn set(gateway: Arc<Gateway>, call: Call) -> Answered {
     let body: SetEnvironment = call.json_or_default()?;
     gateway.check_ref_patterns("/branches", body.branches.as_deref()).await?;
     gateway.check_ref_patterns("/tags", body.tags.as_deref()).await?;
-    let [branches, tags, approvers] = [body.branches, body.tags, body.approvers]
+    if let Some(paths) = body.after.as_ref().filter(|paths| !paths.is_empty()) {
+        check_workflows(&*gateway.repository(&call).await?, paths)?;
+    }
+    let [branches, tags, approvers, after] = [body.branches, body.tags, body.approvers, body.after]
         .map(|list| list.map(|list| list.into_iter().map(Text::from).collect::<Vec<_>>()));
     if body.workers.is_some() {
         check_chooses_workers(&gateway, &call)?;
     }
     let [workers, audience] = [body.workers, body.audience].map(|text| text.map(Text::from));
-    let change = ProtectionChange { branches, tags, approvers, workers, audience };
+    let change = ProtectionChange { branches, tags, approvers, workers, audience, after };
     let command = match (body.release, name.clone(), environment.clone()) {
         (false, name, environment) => RepositoryCommand::SetEnvironment { name, environment, change },
         (true, ..) if change != ProtectionChange::default() => {
@@ -67,6 +73,22 @@ pub async fn remove(gateway: Arc<Gateway>, call: Call) -> Answered {
     let accepted =
         gateway.command(&call, RepositoryCommand::RemoveEnvironment { name, environment }.into()).await?;
     Ok(Reply::nothing().rev(accepted.rev).replayed(accepted.replayed))
+}
+
+fn check_workflows(repository: &Repository, paths: &[String]) -> Result<(), Refusal> {
+    if !matches!(repository.settings.host, HostKind::Gitea | HostKind::GitHub) {
+        return Err(Refusal::invalid(
+            "/after",
+            "`after` needs the workflows of GitHub Actions or Gitea Actions",
+        ));
+    }
+    match paths.iter().find(|path| !is_host_workflow_path(path)) {
+        Some(path) => Err(Refusal::invalid(
+            "/after",
+            format!("`{path:.80}` is no workflow of the host: write a path such as .github/workflows/ci.yml"),
+        )),
+        None => Ok(()),
+    }
 }
 
 /// The administrator of one repository could otherwise take over the workers of another, or deploy on shared ones.

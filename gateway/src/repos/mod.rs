@@ -38,10 +38,9 @@ pub async fn list(gateway: Arc<Gateway>, call: Call) -> Answered {
     };
     let rows = gateway.cluster.inspect(read).await?;
     let next_cursor = (rows.len() > limit).then(|| rows[limit - 1].name.to_string());
-    let mut items = Vec::new();
-    for row in rows.into_iter().take(limit) {
-        items.push(gateway.show_repository(row).await?);
-    }
+    // Each view may wait for its host.
+    let views: Vec<_> = rows.into_iter().take(limit).map(|row| gateway.show_repository(row)).collect();
+    let items = futures::future::try_join_all(views).await?;
     Ok(Reply::json(&Page { items, next_cursor, total: None, total_is_exact: None }))
 }
 

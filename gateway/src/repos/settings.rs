@@ -7,6 +7,7 @@ use orc_domain::{
     Expect, Feature, HostKind, Repository, RepositoryCommand, RepositorySettings, Sealed, Text, ref_pattern,
 };
 use orc_internal::submodules;
+use orc_services::secrets::RepositoryCredentials;
 
 use crate::{
     Gateway,
@@ -26,11 +27,15 @@ pub async fn change(gateway: Arc<Gateway>, call: Call) -> Answered {
     let changes: RepoSettings = call.json()?;
     let row = gateway.repository(&call).await?;
     gateway.check_ref_patterns("/tags", changes.tags.as_deref()).await?;
-    let (settings, mut sealed) = (changed(row.settings.clone(), &changes)?, None);
+    let (mut settings, mut sealed) = (changed(row.settings.clone(), &changes)?, None);
     if settings.poll.is_none() && settings.host == HostKind::Git {
         return Err(Refusal::invalid("/poll", "a repository without a host needs `poll`"));
     }
     check_submodules(&settings)?;
+    if changes.agent_fork.is_some() {
+        let credentials = gateway.repositories.credentials(&row)?;
+        gateway.set_agent_fork(&mut settings, &credentials, &changes).await?;
+    }
     if changes.notify.is_some() {
         let cipher = gateway.shared_cipher().await?;
         let mut credentials = gateway.repositories.credentials(&row)?;
@@ -82,6 +87,8 @@ pub(super) fn changed(
     grants.messages = changes.grant_messages.unwrap_or(grants.messages);
     settings.has_public_badge = changes.public_badge.unwrap_or(settings.has_public_badge);
     settings.has_public_runs = changes.public.unwrap_or(settings.has_public_runs);
+    settings.shares_secrets_with_agents =
+        changes.share_ci_secrets.unwrap_or(settings.shares_secrets_with_agents);
     let limits = &mut settings.limits;
     for (limit, given) in [
         (&mut limits.running_tasks, changes.max_running_tasks),
@@ -113,6 +120,25 @@ pub(super) fn check_submodules(settings: &RepositorySettings) -> Result<(), Refu
 }
 
 impl Gateway {
+    /// Asks the host for the fork, and creates it for `auto`.
+    pub(super) async fn set_agent_fork(
+        &self,
+        settings: &mut RepositorySettings,
+        credentials: &RepositoryCredentials,
+        changes: &RepoSettings,
+    ) -> Result<(), Refusal> {
+        settings.agent_fork = match changes.agent_fork.as_deref() {
+            None => return Ok(()),
+            Some("") => None,
+            Some(path) => {
+                self.require_rules(Feature::AGENT_SECRETS).await?;
+                let path = Some(path).filter(|path| *path != "auto");
+                Some(self.repositories.agent_fork(settings, credentials, path).await?)
+            }
+        };
+        Ok(())
+    }
+
     /// The rules accept any pattern, because a stored one must not prevent other changes.
     pub(super) async fn check_ref_patterns(
         &self,

@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use super::{
     commit::Service,
     conditions::{Download, KnownAnswers},
+    github::Renewal,
     selection::Target,
 };
 use crate::{Error, http};
@@ -103,6 +104,8 @@ pub(super) struct Api {
     holds: Holds,
     /// With these, each read is conditional.
     known: Option<Arc<KnownAnswers>>,
+    /// With this, a request whose token is rejected is repeated once.
+    renewal: Option<Renewal>,
 }
 
 impl Api {
@@ -122,11 +125,15 @@ impl Api {
         };
         let wrong = "--api-url must begin with https:// or http://, and have no user, password or query";
         let url = Url::parse(url).ok().filter(is_plain).ok_or_else(|| Error::Usage(wrong.to_owned()))?;
-        Ok(Api { service, url, http, holds, known: None })
+        Ok(Api { service, url, http, holds, known: None, renewal: None })
     }
 
     pub(super) fn reusing(self, known: Arc<KnownAnswers>) -> Api {
         Api { known: Some(known), ..self }
+    }
+
+    pub(super) fn renewing(self, renewal: Option<Renewal>) -> Api {
+        Api { renewal, ..self }
     }
 
     /// Each segment is escaped, including its slashes.
@@ -157,6 +164,23 @@ impl Api {
 
     /// Like [`Api::send`], but returns the first `bytes_max` bytes of any body.
     pub(super) async fn download(
+        &self,
+        budget: &str,
+        request: RequestBuilder,
+        bytes_max: usize,
+    ) -> Result<Download, Failure> {
+        let second = self.renewal.as_ref().and_then(|renewal| Some((renewal, request.try_clone()?)));
+        match (self.download_once(budget, request, bytes_max).await, second) {
+            (Err(Failure::Denied { status: StatusCode::UNAUTHORIZED, .. }), Some((renewal, request))) => {
+                let plain = Api { known: None, renewal: None, ..self.clone() };
+                let request = Box::pin(renewal.renew(&plain, request)).await?;
+                Box::pin(self.download_once(budget, request, bytes_max)).await
+            }
+            (answer, _) => answer,
+        }
+    }
+
+    async fn download_once(
         &self,
         budget: &str,
         request: RequestBuilder,

@@ -1,3 +1,5 @@
+//! The failed tests and the excerpts of small logs.
+
 use super::*;
 
 /// The name and the message of each failed test.

@@ -12,6 +12,7 @@ pub(super) fn kind(event: &RepositoryEvent) -> &'static str {
         RepositoryEvent::EnvironmentSet { .. } => "environment.set",
         RepositoryEvent::EnvironmentWorkersSet { .. } => "environment.workers",
         RepositoryEvent::EnvironmentAudienceSet { .. } => "environment.audience",
+        RepositoryEvent::EnvironmentWorkflowsSet { .. } => "environment.after",
         RepositoryEvent::EnvironmentRemoved { .. } => "environment.removed",
         RepositoryEvent::EnvironmentHeld { .. } => "environment.held",
         RepositoryEvent::EnvironmentReleased { .. } => "environment.released",
@@ -28,6 +29,9 @@ pub(super) fn describe(event: &RepositoryEvent) -> EventContent {
                 .with("tags", texts(&protection.tags))
                 .with("approvers", texts(&protection.approvers));
             (name, data)
+        }
+        RepositoryEvent::EnvironmentWorkflowsSet { name, environment, after } => {
+            (name, Data::default().text("environment", environment).with("after", texts(after)))
         }
         RepositoryEvent::EnvironmentAudienceSet { name, environment, audience } => {
             (name, Data::default().text("environment", environment).maybe("audience", audience.as_deref()))

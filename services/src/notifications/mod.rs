@@ -135,6 +135,7 @@ impl Notifier {
                 | RepositoryEvent::EnvironmentRemoved { .. }
                 | RepositoryEvent::EnvironmentHeld { .. }
                 | RepositoryEvent::EnvironmentAudienceSet { .. }
+                | RepositoryEvent::EnvironmentWorkflowsSet { .. }
                 | RepositoryEvent::EnvironmentWorkersSet { .. }
                 | RepositoryEvent::EnvironmentReleased { .. } => {}
             },

@@ -23,7 +23,8 @@ const CHILDREN_MAX: usize = 1_000;
 /// Further approvals are announced after earlier ones have ended.
 const APPROVALS_MAX: usize = 1_000;
 /// A run that fails with one of these codes says nothing about its commit.
-pub(crate) const NO_VERDICT: [&str; 3] = ["APPROVAL_REJECTED", "APPROVAL_TIMEOUT", "DEPLOYMENT_OUTDATED"];
+pub(crate) const NO_VERDICT: [&str; 4] =
+    ["APPROVAL_REJECTED", "APPROVAL_TIMEOUT", "DEPLOYMENT_OUTDATED", "DEPLOYMENT_UNTESTED"];
 
 /// What the receiver of a repository's notifications knows.
 #[derive(Debug, Default, Serialize, Deserialize)]

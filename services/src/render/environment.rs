@@ -11,6 +11,7 @@ pub fn view(repository: &Repository, row: &Environment) -> EnvironmentView {
     view.name = row.name.to_string();
     [view.branches, view.tags, view.approvers] = [branches, tags, approvers].map(|list| texts(list));
     view.workers = row.workers.as_deref().map(str::to_owned);
+    view.after = row.after.iter().map(ToString::to_string).collect();
     view.audience = row.audience.as_deref().map(str::to_owned);
     view.subject = row.audience.as_ref().and_then(|_| repository.subject_of(&row.name));
     view.held = row.is_held;

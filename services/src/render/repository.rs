@@ -24,6 +24,8 @@ pub fn view(row: &Repository, last: Option<&Delivery>) -> RepoView {
     view.hook_url = settings.hook_url.as_deref().map(str::to_owned);
     view.poll_ms = settings.poll.map(|interval| Millis::from(interval).0);
     view.notifies = settings.notifies;
+    view.agent_fork = settings.agent_fork.as_ref().map(|fork| fork.path.to_string());
+    view.share_ci_secrets = settings.shares_secrets_with_agents;
     view.public = settings.has_public_runs;
     view.tags = texts(&settings.trusted_tags);
     view.grants.workers = super::labels(&grants.workers);

@@ -1,7 +1,7 @@
 //! Finds the address that a repository has now. Its stored address may lead to another repository.
 
 use orc_api::ReadRepository;
-use orc_domain::{GitOrigin, HostKind, Repository, RepositorySettings, RuleChange, TaskId, Text};
+use orc_domain::{AgentFork, GitOrigin, HostKind, Repository, RepositorySettings, RuleChange, TaskId, Text};
 use orc_internal::git_host::{HostError, Remote, Transfer};
 
 use super::{Repositories, RepositoryError, remote_with};
@@ -30,6 +30,18 @@ impl Repositories {
                 [format!("{url}.git"), url, found.path].map(Text::from);
         }
         Ok(settings)
+    }
+
+    /// Finds the fork at `path`, or else that of the token's account, which is created if necessary.
+    pub async fn agent_fork(
+        &self,
+        settings: &RepositorySettings,
+        credentials: &RepositoryCredentials,
+        path: Option<&str>,
+    ) -> Result<AgentFork, RepositoryError> {
+        let remote = remote_with(&self.located(settings, credentials).await?, credentials);
+        let found = self.hosts()?.fork(&remote, path).await?;
+        Ok(AgentFork { id_on_host: found.id, path: found.path.into() })
     }
 
     /// Costs a request, unlike [`Repositories::remote`].

@@ -2,13 +2,10 @@
 
 use std::sync::Arc;
 
-use orc_domain::{Repository, State};
+use orc_domain::Repository;
 use orc_raft::error::ReadError;
 
-use super::{
-    Repositories,
-    verdicts::{self, Verdict},
-};
+use super::{Repositories, verdicts::Verdict};
 
 /// In pixels.
 const LABEL_WIDTH: usize = 26;
@@ -18,9 +15,11 @@ const PADDING: usize = 12;
 impl Repositories {
     /// Returns an SVG document.
     pub async fn badge(&self, repository: Arc<Repository>) -> Result<String, ReadError> {
-        let read =
-            move |state: &State| verdicts::of_default_branch(state, &repository).map(|(verdict, _)| verdict);
-        Ok(draw(self.cluster.inspect(read).await?.unwrap_or(Verdict::Unknown)))
+        Ok(draw(
+            self.verdict_of_default_branch(&repository)
+                .await?
+                .map_or(Verdict::Unknown, |judged| judged.verdict),
+        ))
     }
 }
 

@@ -10,6 +10,7 @@ mod copies;
 mod deliveries;
 mod diagnosis;
 mod disk;
+mod host_ci;
 mod inputs;
 pub mod intake;
 mod reference;
@@ -57,6 +58,7 @@ pub struct Repositories {
     copies: OnceLock<Arc<dyn Copies>>,
     status_locks: Locks,
     listed_files: views::ListedFiles,
+    known_verdicts: host_ci::verdicts::KnownVerdicts,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -93,6 +95,7 @@ impl Repositories {
             copies: OnceLock::new(),
             status_locks: Locks::default(),
             listed_files: views::ListedFiles::default(),
+            known_verdicts: host_ci::verdicts::KnownVerdicts::default(),
         })
     }
 
@@ -119,6 +122,10 @@ fn remote_with(settings: &RepositorySettings, credentials: &RepositoryCredential
         token: credentials.token.clone(),
         app_id: credentials.app_id,
         is_polling: false,
+        agent_fork: settings
+            .agent_fork
+            .as_ref()
+            .map(|fork| git_host::Identity { id: fork.id_on_host, path: fork.path.to_string() }),
     }
 }
 
@@ -140,23 +147,6 @@ fn login_of(author: &str) -> Option<&str> {
 /// Whether this is a writer or can be the token's account. A GitHub App is no collaborator.
 async fn is_insider(hosts: &dyn GitHosts, remote: &Remote, login: &str) -> Result<bool, HostError> {
     Ok(login.ends_with("[bot]") || hosts.may_write(remote, login).await?)
-}
-
-/// Names the setting with which a host refuses a merge into a branch that has just moved.
-fn up_to_date_advice(kind: git_host::HostKind) -> &'static str {
-    match kind {
-        git_host::HostKind::GitHub => {
-            "in the rules of the branch, require a status, turn on `Require branches to be up to date before \
-             merging`, and allow no bypass"
-        }
-        git_host::HostKind::GitLab => {
-            "set the project's merge method to `Merge commit with semi-linear history` or `Fast-forward merge`"
-        }
-        git_host::HostKind::Gitea | git_host::HostKind::Git => {
-            "allow the merge style `Fast-forward only` and set no `method`, or protect the branch with `Disable \
-             Push` and `Block merge if pull request is outdated`"
-        }
-    }
 }
 
 fn client_kind(stored: HostKind) -> git_host::HostKind {

@@ -6,7 +6,7 @@ pub(super) const BRANCHES: &str = "refs/heads/";
 pub(super) const TAGS: &str = "refs/tags/";
 pub(super) const PULL_REQUESTS: &str = "refs/pull/";
 const ISSUES: &str = "issues/";
-const FAILURES: &str = "failures/";
+pub(super) const FAILURES: &str = "failures/";
 const REVIEWS: &str = "reviews/";
 pub(super) const COMMENTS: &str = "comments/";
 

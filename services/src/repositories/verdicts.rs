@@ -1,7 +1,7 @@
 //! The verdict of a branch or pull request: the worst result among the checks of its head.
 
 use orc_api::{FileVerdictView, Page, VerdictView};
-use orc_domain::{Check, GitOrigin, Head, Mark, Repository, RuleChange, Rules, RunStatus, State};
+use orc_domain::{Check, GitOrigin, Head, Mark, Repository, RuleChange, Rules, RunStatus, State, Text};
 use orc_raft::error::ReadError;
 
 use super::{Repositories, reference, statuses::APPROVAL_PATH};
@@ -51,6 +51,15 @@ impl Verdict {
     }
 }
 
+pub(super) struct Judged {
+    pub(super) verdict: Verdict,
+    pub(super) view: VerdictView,
+    /// The target of a pull request.
+    pub(super) base: Option<Text>,
+    /// Whether the commit was handled, and no file of `.orc/` applies to it.
+    pub(super) has_no_file: bool,
+}
+
 impl Repositories {
     /// One page of the open pull requests and then the branches. The cursor is the last ref of a page.
     pub async fn verdicts(
@@ -60,7 +69,7 @@ impl Repositories {
         limit: usize,
     ) -> Result<Page<VerdictView>, ReadError> {
         let repo = repository.name.clone();
-        let read = move |state: &State| -> Vec<VerdictView> {
+        let read = move |state: &State| -> Vec<Judged> {
             // The branch of an agent runs only as a pull request.
             let of_agents = reference::of_branch(GitOrigin::AGENT_BRANCHES);
             let all = state
@@ -68,12 +77,26 @@ impl Repositories {
                 .chain(state.heads_of(&repo, reference::BRANCHES))
                 .filter(|(name, _)| !name.starts_with(&*of_agents));
             let rest = all.filter(|(name, _)| cursor.as_deref().is_none_or(|last| place(name) > place(last)));
-            rest.take(limit + 1).map(|(name, head)| judge(state, name, head).1).collect()
+            rest.take(limit + 1).map(|(name, head)| judge(state, name, head)).collect()
         };
-        let mut items = self.cluster.inspect(read).await?;
-        let next_cursor = (items.len() > limit).then(|| items[limit - 1].reference.clone());
-        items.truncate(limit);
+        let mut all = self.cluster.inspect(read).await?;
+        let next_cursor = (all.len() > limit).then(|| all[limit - 1].view.reference.clone());
+        all.truncate(limit);
+        self.add_host_verdicts(repository, &mut all).await;
+        let items = all.into_iter().map(|judged| judged.view).collect();
         Ok(Page { items, next_cursor, total: None, total_is_exact: None })
+    }
+
+    pub(super) async fn verdict_of_default_branch(
+        &self,
+        repository: &Repository,
+    ) -> Result<Option<Judged>, ReadError> {
+        let (repo, name) =
+            (repository.name.clone(), reference::of_branch(&repository.settings.default_branch));
+        let read = move |state: &State| state.head(&repo, &name).map(|head| judge(state, &name, head));
+        let mut judged = self.cluster.inspect(read).await?;
+        self.add_host_verdicts(repository, judged.as_mut_slice()).await;
+        Ok(judged)
     }
 }
 
@@ -82,12 +105,7 @@ fn place(name: &str) -> (bool, &str) {
     (name.starts_with(reference::BRANCHES), name)
 }
 
-pub(super) fn of_default_branch(state: &State, repository: &Repository) -> Option<(Verdict, VerdictView)> {
-    let name = reference::of_branch(&repository.settings.default_branch);
-    state.head(&repository.name, &name).map(|head| judge(state, &name, head))
-}
-
-fn judge(state: &State, name: &str, head: &Head) -> (Verdict, VerdictView) {
+fn judge(state: &State, name: &str, head: &Head) -> Judged {
     let checks = &head.checks;
     let approval = checks.files.get(APPROVAL_PATH);
     let is_refused = matches!(approval, Some(Check::Ended { status, .. }) if *status != RunStatus::Completed);
@@ -105,7 +123,11 @@ fn judge(state: &State, name: &str, head: &Head) -> (Verdict, VerdictView) {
     view.reason = (verdict == Verdict::Unknown).then(|| why_unknown(state.rules(), head).to_owned());
     view.tested_sha = checks.tested_sha.as_deref().map(str::to_owned);
     view.files = files.into_iter().map(|(_, file)| file).collect();
-    (verdict, view)
+    let has_no_file = head.is_handled
+        && view.files.is_empty()
+        && !checks.is_partial
+        && state.rules().has(RuleChange::HeadsHaveChecks);
+    Judged { verdict, view, base: head.base.clone(), has_no_file }
 }
 
 fn why_unknown(rules: Rules, head: &Head) -> &'static str {
@@ -141,7 +163,7 @@ fn judge_file(state: &State, path: &str, check: &Check, is_refused: bool) -> (Ve
 
 #[cfg(test)]
 mod tests {
-    use orc_domain::{Checks, RunId, Text};
+    use orc_domain::{Checks, RunId};
     use uuid::Uuid;
 
     use super::*;
@@ -154,7 +176,7 @@ mod tests {
         let files =
             files.iter().enumerate().map(|(place, check)| (Text::from(place.to_string()), check.clone()));
         let head = Head { checks: Checks { files: files.collect(), ..rest }, ..Head::default() };
-        judge(&State::default(), "refs/heads/main", &head).0
+        judge(&State::default(), "refs/heads/main", &head).verdict
     }
 
     #[test]
@@ -179,12 +201,12 @@ mod tests {
         let mut head = Head::default();
         head.checks.files.insert("ci".into(), Check::Marked(Mark::AwaitingApproval));
         head.checks.files.insert(APPROVAL_PATH.into(), ended(RunStatus::Failed, Some("APPROVAL_REJECTED")));
-        assert_eq!(judge(&State::default(), "refs/pull/1/head", &head).0, Verdict::Cancelled);
+        assert_eq!(judge(&State::default(), "refs/pull/1/head", &head).verdict, Verdict::Cancelled);
     }
 
     #[test]
     fn a_missing_verdict_says_what_to_do() {
-        let reason = |head: &Head| judge(&State::default(), "refs/heads/main", head).1.reason;
+        let reason = |head: &Head| judge(&State::default(), "refs/heads/main", head).view.reason;
         let mut head = Head::default();
         assert!(reason(&head).is_some());
         assert!(why_unknown(Rules::V5, &head).contains("orc cluster upgrade"));

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use super::{
     Repositories, RepositoryError,
     intake::{files::Source, schedules::default_sha},
-    reference, verdicts,
+    reference,
 };
 use crate::render::repository as render;
 
@@ -46,7 +46,6 @@ impl Repositories {
             let source = DeliverySource::Repository(row.name.clone());
             let mut view = render::view(&row, state.deliveries_of(&source).next());
             render::add_limits(&mut view, state, &row);
-            view.verdict = verdicts::of_default_branch(state, &row).map(|(_, verdict)| verdict);
             if let Some(intake) = state.intakes.get(&row.name) {
                 view.schedules = intake
                     .schedules
@@ -57,6 +56,7 @@ impl Repositories {
             view
         };
         let mut view = self.cluster.inspect(read).await?;
+        view.verdict = self.verdict_of_default_branch(repository).await?.map(|judged| judged.view);
         view.unreadable = self.credentials(repository).is_err();
         Ok(view)
     }

@@ -13,6 +13,12 @@ const GRANTS = "--grant-actions=agent,repo.*,repo.land";
 /** The workflow file for the command `/orc merge`. */
 export const MERGE = JSON.stringify({ name: "Merge", triggers: { comment: { command: "/orc merge" } }, steps: [{ action: "repo.land" }] });
 
+/** Whether a comment has the state and the ledger of an agent's landing. */
+export const isState = ({ body }) => body.includes("<!-- orc:state -->") && body.includes('"isOfAgent":true');
+
+/** Gives a pull request the `state` of its agent's landing, which is empty without one. */
+export const withState = (pull, comments = []) => ({ ...pull, state: comments.find(isState)?.body ?? "" });
+
 export const HOSTS = {
   gitea: async (t, ...rest) => (await shareGitea(t))(t, ...rest),
   github: async (t, cluster, files, name = "hub/shop") => connectDouble(await startGitHub(t), name, cluster, files),
@@ -40,7 +46,8 @@ export async function shareGitea(t, options) {
   return (...rest) => connectGitea({ gitea, reviewers, name: `shop${count++ || ""}` }, ...rest);
 }
 
-async function connectGitea({ gitea, reviewers, name }, t, cluster, files) {
+/** With `account`, the cluster has the token of that new collaborator instead of the owner's. */
+async function connectGitea({ gitea, reviewers, name }, t, cluster, files, account = "dev") {
   const [repository, courier] = await Promise.all([gitea.repository(name, files), startCourier(t, cluster)]);
   const { guest, ann } = reviewers;
   await repository.allow(guest, "read");
@@ -49,12 +56,13 @@ async function connectGitea({ gitea, reviewers, name }, t, cluster, files) {
   const addLabel = async (name) => (await repository.call("POST", "/labels", { name, color: "#ff0000" })).id;
   const labels = [await addLabel("agent")];
   await addLabel("bug");
-  const token = await gitea.token("dev", ["write:repository", "write:issue", "read:user"]);
+  if (account !== "dev") await repository.allow(await gitea.user(account), "admin");
+  const token = await gitea.token(account, ["write:repository", "write:issue", "read:user"]);
   await connect(cluster, { url: repository.url, owner: { token } }, [GRANTS, ...courier.flags]);
   const pullOf = ({ number, body, head }) => ({ number, body, branch: head.label, sha: head.sha });
   const fetch = () => repository.git("fetch", "--update-head-ok", "origin", "+refs/heads/*:refs/heads/*");
   return {
-    ...{ repository, courier, guest, labels },
+    ...{ gitea, repository, courier, guest, labels },
     open: async (body) => (await repository.call("POST", "/issues", { title: "Issue", body, labels })).number,
     close: (number) => repository.call("PATCH", `/issues/${number}`, { state: "closed" }),
     comments: (number) => repository.call("GET", `/issues/${number}/comments`),
@@ -69,8 +77,8 @@ async function connectGitea({ gitea, reviewers, name }, t, cluster, files) {
       return repository.call("POST", `/pulls/${number}/reviews`, { event, body, comments, commit_id: commit }, reviewers[author]);
     },
     pulls: async () => (await repository.call("GET", "/pulls?state=all&limit=50")).map(pullOf),
-    pull: async (number) => pullOf(await repository.call("GET", `/pulls/${number}`)),
-    pullComments: (number) => repository.call("GET", `/issues/${number}/comments`),
+    pull: async (number) => withState(pullOf(await repository.call("GET", `/pulls/${number}`)), await repository.call("GET", `/issues/${number}/comments`)),
+    pullComments: async (number) => (await repository.call("GET", `/issues/${number}/comments`)).filter((comment) => !isState(comment)),
     say: (number, author, body) => repository.call("POST", `/issues/${number}/comments`, { body }, reviewers[author]),
     closePull: (number) => repository.call("PATCH", `/pulls/${number}`, { state: "closed" }),
     mergePull: (number) => repository.call("POST", `/pulls/${number}/merge`, { Do: "merge" }, ann),
@@ -118,8 +126,8 @@ async function connectDouble(double, name, cluster, files) {
       }
     },
     pulls: () => pulls.map((pull) => ({ ...pull })),
-    pull: (number) => ({ ...pulls[number - 1] }),
-    pullComments: (number) => pulls[number - 1].comments ?? [],
+    pull: (number) => withState(pulls[number - 1], pulls[number - 1].comments),
+    pullComments: (number) => (pulls[number - 1].comments ?? []).filter((comment) => !isState(comment)),
     say: (number, author, body) => repository.addPullComment(number, body, author),
     closePull: (number) => (pulls[number - 1].isClosed = true),
     mergePull: (number) => repository.merge(pulls[number - 1]),

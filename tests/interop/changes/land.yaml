@@ -7,6 +7,7 @@ steps:
     steps:
       - id: code
         sandbox: false
+        files: [{ from: "${{ repeat.previous.land.logs }}" }]
         agent:
           provider: sh
           prompt: |

@@ -19,10 +19,11 @@ export async function startRunner(repository) {
   const { runner } = await call("Register", { name: "test", token, labels: ["ubuntu-latest"], version: "v0" });
   headers = { "x-runner-uuid": runner.uuid, "x-runner-token": runner.token };
   return {
-    /** The next job, if any. It has `context.sha` and `context.event_name`. */
+    /** The next job, if any. It has `context.sha`, `context.event_name` and `secrets`. */
     take: async () => (await call("FetchTask", {})).task,
-    finish(task, isGreen) {
+    async finish(task, isGreen, lines = []) {
       const [time, result] = [new Date().toISOString(), isGreen ? "RESULT_SUCCESS" : "RESULT_FAILURE"];
+      if (lines.length > 0) await call("UpdateLog", { taskId: task.id, index: 0, rows: lines.map((content) => ({ time, content })), noMore: true });
       return call("UpdateTask", { state: { id: task.id, result, startedAt: time, stoppedAt: time } });
     },
   };

@@ -10,19 +10,24 @@ import { refusal } from "./server.js";
 
 const FOLDER = ".github/workflows";
 
+
 export const ACTIONS_ROUTES = [
   ["GET /repos/{owner}/{repo}/actions/runs", ["token", "installation"], listRuns],
   ["GET /repos/{owner}/{repo}/actions/workflows", ["token", "installation"], listWorkflows],
+  ["GET /repos/{owner}/{repo}/actions/jobs/{job_id}", ["token", "installation"], describeJob],
+  ["GET /repos/{owner}/{repo}/actions/jobs/{job_id}/logs", ["token", "installation"], redirectToLog],
+  ["GET /repos/{owner}/{repo}/check-runs/{check_run_id}/annotations", ["token", "installation"], listAnnotations],
 ];
 
-export function startRun({ state, repository }, sha, file, event = "pull_request") {
+export function startRun({ state, repository }, sha, file, event = "pull_request", branch = "main") {
   const id = 1000 + state.runs.length;
-  const run = { id, check_suite_id: id, head_sha: sha, path: `${FOLDER}/${file}`, event, status: "queued", conclusion: null };
+  const run = { id, check_suite_id: id, head_sha: sha, head_branch: branch, path: `${FOLDER}/${file}`, event, status: "queued", conclusion: null };
   state.runs.push(run);
   return {
-    job(name, conclusion) {
+    /** `details` may have `log`, `output`, `annotations`, and the conclusion of each of the `steps`. */
+    job(name, conclusion, details) {
       const own = { repository: repository.name, head_sha: sha, check_suite: { id } };
-      state.checks.push({ id: state.checks.length + 1, ...own, name, status: "completed", conclusion });
+      state.checks.push({ id: state.checks.length + 1, ...own, name, status: "completed", conclusion, ...details });
       run.status = "in_progress";
     },
     end: (conclusion) => Object.assign(run, { status: "completed", conclusion }),
@@ -49,4 +54,24 @@ function listWorkflows(github, { query, example }) {
   const stateOf = (path) => (disabledWorkflows.some((file) => path.endsWith(`/${file}`)) ? "disabled_manually" : "active");
   const views = paths.map((path) => ({ ...example.workflows[0], path, state: stateOf(path) }));
   return counted(github, "actions", "workflows", views, query);
+}
+
+function describeJob({ state }, { job_id, example }) {
+  const { steps = ["failure"] } = state.checks[job_id - 1];
+  return { steps: steps.map((conclusion) => ({ ...example.steps[0], conclusion })) };
+}
+
+function listAnnotations({ state }, { check_run_id, example }) {
+  return (state.checks[check_run_id - 1].annotations ?? []).map((note) => ({ ...example[0], annotation_level: "failure", ...note }));
+}
+
+/** The store has another origin. */
+function redirectToLog({ state, logStore }, { job_id }) {
+  return state.checks[job_id - 1].log && { status: 302, headers: { location: `${logStore.url}/${job_id}` } };
+}
+
+export function storedLog({ state, violations }, { pathname, headers }) {
+  if (headers.authorization) violations.push("the store of logs has received the token");
+  const lines = state.checks[pathname.slice(1) - 1].log.map((line) => `2027-01-05T10:00:00.0000000Z ${line}\n`);
+  return { status: 200, body: Buffer.from(lines.join("")) };
 }

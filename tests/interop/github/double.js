@@ -8,7 +8,8 @@
 
 import { createHash, generateKeyPairSync, randomUUID, verify } from "node:crypto";
 
-import { ACTIONS_ROUTES, counted, startRun } from "./actions.js";
+import { ACTIONS_ROUTES, counted, startRun, storedLog } from "./actions.js";
+import { FORK_ROUTES } from "./forks.js";
 import { operation } from "./openapi.js";
 import { pageOfGitHub } from "./pages.js";
 import { refusePush } from "./protection.js";
@@ -31,6 +32,7 @@ const ROUTES = [
   ["PATCH /repos/{owner}/{repo}/check-runs/{check_run_id}", ["installation"], updateCheck],
   ["GET /repos/{owner}/{repo}/commits/{ref}/check-runs", ["token", "installation"], listChecks],
   ...ACTIONS_ROUTES,
+  ...FORK_ROUTES,
   ...REPOSITORY_ROUTES,
 ].map(([route, accepted, handler]) => ({
   pattern: patternOf(route),
@@ -45,6 +47,7 @@ export async function startGitHub(t) {
   const github = await serve(t, "/api/v3", (request) => metered(github, request));
   return Object.assign(github, {
     state,
+    logStore: await serve(t, "", (request) => storedLog(github, request)),
     token: `ghp_${randomUUID()}`,
     app: { id: APP_ID, key: (type) => keys.privateKey.export({ type, format: "pem" }) },
     tokenLifetimeMs: 3_600_000,
@@ -52,6 +55,10 @@ export async function startGitHub(t) {
     quota: new Quota(5000, 3600),
     /** See protection.js. */
     protection: undefined,
+    settings: {},
+    rulesets: [],
+    /** Those of a classic token, which every answer then lists. */
+    scopes: undefined,
     /** With a `Set`, `main` has a merge queue with these numbers. The test merges or removes them. */
     mergeQueue: undefined,
     /** See actions.js. */
@@ -83,6 +90,7 @@ function metered(github, request) {
     "x-ratelimit-used": quota.used,
     "x-ratelimit-remaining": quota.remaining,
     "x-ratelimit-reset": quota.resetAt,
+    ...(github.scopes && { "x-oauth-scopes": github.scopes.join(", ") }),
     ...answered.headers,
   };
   return isKnown ? { status: 304, headers } : { ...answered, headers };
@@ -118,7 +126,7 @@ function answer(github, request) {
     example: route.example,
   });
   if (!fields) return refusal(404, "Not Found");
-  if (fields.status >= 400) return fields;
+  if (fields.status >= 300) return fields;
   if (Buffer.isBuffer(fields)) return { status: 200, body: fields };
   const answered = Array.isArray(fields) ? fields : { ...route.example, ...fields };
   github.violations.push(...route.checkAnswer(answered).map((finding) => `answer to ${path}: ${finding}`));
@@ -199,5 +207,5 @@ function listChecks(github, { repository, ref, query }) {
 
 function checkView(check) {
   const { example } = ROUTES.find(({ handler }) => handler === createCheck);
-  return { ...example, ...check, output: { ...example.output, ...check.output } };
+  return { ...example, ...check, log: undefined, steps: undefined, annotations: undefined, output: { ...example.output, ...check.output } };
 }

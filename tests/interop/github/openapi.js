@@ -15,7 +15,7 @@ const NO_CONTENT = { schema: {}, examples: [{}] };
 export function operation(route) {
   const [method, path] = route.split(" ");
   const { parameters = [], requestBody, responses } = document.paths[path][method.toLowerCase()];
-  const status = Object.keys(responses).find((code) => code.startsWith("2"));
+  const status = Object.keys(responses).find((code) => /^[23]/.test(code));
   const answer = resolved(responses[status].content?.["application/json"] ?? NO_CONTENT);
   const request = resolved(requestBody?.content["application/json"].schema ?? { properties: {} });
   const queries = resolved(parameters).filter((parameter) => parameter.in === "query");

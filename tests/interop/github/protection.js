@@ -3,7 +3,10 @@
 //   github.protection = { contexts: ["orc/ci.yaml (push)"], strict: true, requiresPullRequest: true };
 //
 // `contexts` are the required statuses. With `strict`, a pull request must contain the head of `main`.
-// With `isHidden`, the token cannot read `strict`.
+// With `isLinear`, no merge commit may land. With `isHidden`, the token can read neither `strict` nor `isLinear`.
+//
+// `github.settings` has fields of the repository, such as `allow_merge_commit`. `github.rulesets` has the rules of `main`
+// in the form of the API. The double enforces those about the shape of a merge.
 
 import { refusal } from "./server.js";
 
@@ -16,6 +19,17 @@ export function mergeableState(github, pull) {
   if (protection?.strict && protection.contexts?.length && !repository.contains(pull.sha, repository.defaultBranch)) return "behind";
   if (pull.isBlocked || missingStatus(github, pull.sha)) return "blocked";
   return [...results(github, pull.sha).values()].every((result) => PASSING.includes(result)) ? "clean" : "unstable";
+}
+
+const isLinear = ({ protection, rulesets }) => protection?.isLinear || rulesets.some(({ type }) => type === "required_linear_history");
+
+/** GitHub's refusals of a method share no words. */
+export function refuseMethod(github, method) {
+  const setting = { merge: "allow_merge_commit", squash: "allow_squash_merge", rebase: "allow_rebase_merge" }[method];
+  const isListed = github.rulesets.every(({ parameters }) => parameters?.allowed_merge_methods?.includes(method) ?? true);
+  if (github.settings[setting] === false) return refusal(405, `${method} merges are not allowed on this repository.`);
+  if (!isListed) return refusal(405, "Repository rule violations found");
+  return method === "merge" && isLinear(github) ? refusal(405, "The history has to be linear.") : undefined;
 }
 
 export function refuseMerge(github, pull, sha = pull.sha) {
@@ -34,6 +48,7 @@ export function refusePush(github, { sha, isForced }) {
   const cause =
     (isForced && "Cannot force-push to a protected branch") ||
     (github.protection.requiresPullRequest && !isProposed && "Changes must be made through a pull request.") ||
+    (isLinear(github) && github.repository.git("rev-list", "--merges", `main..${sha}`) && "This branch must not contain merge commits.") ||
     missingStatus(github, sha);
   const text = `error: GH006: Protected branch update failed for refs/heads/main.\nerror: ${cause}`;
   return cause && { reason: "protected branch hook declined", text };

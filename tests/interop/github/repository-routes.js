@@ -5,8 +5,9 @@ import { randomUUID } from "node:crypto";
 import { sign } from "@octokit/webhooks-methods";
 
 import { example, push } from "./deliveries.js";
+import { addPull, describeFork } from "./forks.js";
 import { operation } from "./openapi.js";
-import { mergeableState, refuseMerge } from "./protection.js";
+import { mergeableState, refuseMerge, refuseMethod } from "./protection.js";
 import { post, refusal } from "./server.js";
 
 const COMPARED_FILES_MAX = 300;
@@ -14,7 +15,7 @@ const COMPARED_FILES_MAX = 300;
 const [ISSUE] = operation("GET /repos/{owner}/{repo}/issues").example;
 
 export const REPOSITORY_ROUTES = Object.entries({
-  "GET ": ({ repository }) => ({ full_name: repository.name }),
+  "GET ": ({ repository, settings }) => ({ full_name: repository.name, default_branch: repository.defaultBranch, ...settings }),
   "GET /labels": ({ repository }, { example }) => repository.labels.map((name) => ({ ...example[0], name })),
   "POST /labels": ({ repository }, { body }) => repository.labels.push(body.name) && body,
   // Only requests without a title arrive, which the description refuses.
@@ -41,9 +42,16 @@ export const REPOSITORY_ROUTES = Object.entries({
     const required_status_checks = { enforcement_level: protection ? "everyone" : "off", contexts, checks: [] };
     return { protected: protection !== undefined, protection: { enabled: protection !== undefined, required_status_checks } };
   },
-  "GET /branches/{branch}/protection/required_status_checks": ({ protection }) =>
-    protection?.isHidden ? undefined : { strict: protection?.strict === true, checks: [] },
-  "GET /rules/branches/{branch}": () => [],
+  "GET /branches/{branch}/protection": ({ protection }, { example }) =>
+    protection && !protection.isHidden
+      ? {
+          required_status_checks: { ...example.required_status_checks, strict: protection.strict === true, checks: [] },
+          required_pull_request_reviews: { dismiss_stale_reviews: false, require_code_owner_reviews: false },
+          required_linear_history: { enabled: protection.isLinear === true },
+          lock_branch: { enabled: false },
+        }
+      : undefined,
+  "GET /rules/branches/{branch}": ({ repository, rulesets }, { branch }) => (branch === repository.defaultBranch ? rulesets : []),
   "GET /compare/{basehead}": ({ repository }, { basehead, example }) => ({
     status: repository.contains(...basehead.split("...").reverse()) ? "ahead" : "diverged",
     files: repository
@@ -75,8 +83,8 @@ export const REPOSITORY_ROUTES = Object.entries({
         ...{ path, line, pull_request_review_id: review },
       })),
     ),
-  "POST /pulls": ({ repository }, { body, example }) =>
-    repository.typeOf(body.base) ? pullView(example, repository.addPull(body.head, body.body)) : refusal(422, "Validation Failed"),
+  "POST /pulls": (github, { body, example }) =>
+    github.repository.typeOf(body.base) ? pullView(example, addPull(github, body)) : refusal(422, "Validation Failed"),
   "PATCH /pulls/{pull_number}": ({ repository }, { pull_number, body, example }) =>
     pullView(example, Object.assign(repository.pulls[pull_number - 1], body)),
   "PUT /pulls/{pull_number}/merge": mergePull,
@@ -110,7 +118,7 @@ export const REPOSITORY_ROUTES = Object.entries({
 }).map(([route, handler]) => [
   route.replace(" ", " /repos/{owner}/{repo}"),
   ["token", "installation"],
-  (github, call) => call.repository === github.repository?.name && handler(github, call),
+  (github, call) => (call.repository === github.repository?.name ? handler(github, call) : route === "GET " && describeFork(github, call)),
 ]);
 
 function contents({ repository }, { path, query, headers, example }) {
@@ -153,9 +161,10 @@ function updateBranch({ repository }, { pull_number, body }) {
 
 function mergePull(github, { pull_number, body }) {
   const pull = github.repository.pulls[pull_number - 1];
-  const refused = refuseMerge(github, pull, body.sha);
+  const refused = refuseMethod(github, body.merge_method) ?? refuseMerge(github, pull, body.sha);
   if (refused) return refused;
-  github.repository.merge(pull, body.merge_method === "squash");
+  if (body.merge_method === "rebase") github.repository.rebase(pull);
+  else github.repository.merge(pull, body.merge_method === "squash");
   return { sha: pull.mergedAs };
 }
 
@@ -200,8 +209,8 @@ function issueEdits({ repository }, { url }) {
   return { status: 200, body: { data: { resource: { lastEditedAt: editedAt, timelineItems: { nodes } } } } };
 }
 
-function pullView(example, { number, sha, branch, author, isFork, isClosed, body = "", mergedAs = null, target = "main" }) {
-  const repo = { ...example.head.repo, id: example.base.repo.id + Number(isFork) };
+function pullView(example, { number, sha, branch, author, isFork, sourceId, isClosed, body = "", mergedAs = null, target = "main" }) {
+  const repo = { ...example.head.repo, id: sourceId ?? example.base.repo.id + Number(isFork) };
   const [head, base] = [
     { ...example.head, sha, ref: branch, repo },
     { ...example.base, ref: target },

@@ -147,6 +147,17 @@ export class Repository {
     this.git("update-ref", `refs/heads/${this.defaultBranch}`, pull.mergedAs);
   }
 
+  /** Replays each commit but the merges, whose own edits are lost. */
+  rebase(pull) {
+    let tip = this.git("rev-parse", this.defaultBranch);
+    for (const sha of this.git("rev-list", "--reverse", "--no-merges", `${tip}..${pull.sha}`).split("\n")) {
+      this.git("read-tree", tip);
+      this.#run(["apply", "--cached", "--allow-empty", "--whitespace=nowarn"], this.#run(["diff", "--binary", `${sha}^`, sha]));
+      tip = this.git("commit-tree", "-p", tip, "-m", `${this.message(sha)}\n\nRebased`, this.git("write-tree"));
+    }
+    this.git("update-ref", `refs/heads/${this.defaultBranch}`, (pull.mergedAs = tip));
+  }
+
   addComment(number, body, author = "dev") {
     const { comments, at } = this.issues[number - 1];
     comments.push({ id: this.#allComments().length + 1, body, author, at });

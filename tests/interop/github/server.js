@@ -5,6 +5,7 @@ import { createServer, request as send } from "node:http";
 import { buffer } from "node:stream/consumers";
 
 import { HOST, listen } from "../servers.js";
+import { followFork } from "./forks.js";
 import { advertisement, refusedPush } from "./pushes.js";
 
 /**
@@ -31,6 +32,12 @@ export async function serve(t, basePath, handle) {
     const service = ["upload-pack", "receive-pack"].find(
       (name) => pathname.replace(/-\d+\.git\//, ".git/") === `/${double.repository?.name}.git/git-${name}`,
     );
+    const ofFork = ["upload-pack", "receive-pack"].find((name) => pathname === `/${double.fork?.name}.git/git-${name}`);
+    if (ofFork) {
+      const answer = double.fork.serve(ofFork, received, incoming.headers["git-protocol"]);
+      followFork(double);
+      return outgoing.writeHead(200, { "content-type": `application/x-git-${ofFork}-result` }).end(answer);
+    }
     const isAdvertisement = incoming.url === `/${double.repository?.name}.git/info/refs?service=git-receive-pack`;
     const isGreeting = incoming.url === `/${double.repository?.name}.git/info/refs?service=git-upload-pack`;
     if (service || isAdvertisement || isGreeting) {

@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 
+import { isState, withState } from "../changes/hosts.js";
 import { claudeEnvironment } from "../claude/api.js";
 import { cluster, log, startWorker } from "../claude/harness.js";
 import { eventually } from "../cluster.js";
@@ -105,12 +106,13 @@ class Project {
     }));
   }
 
-  /** Waits until the description of the issue's pull request shows a state for a head other than `earlier`. */
+  /** Waits until the issue's pull request shows a state for a head other than `earlier`. */
   waits(issue, state, earlier) {
     return until(`the pull request of #${issue}: ${state}`, async () => {
       const pull = (await this.pulls()).find((each) => each.issue === issue);
-      assert.match(pull.body, state);
-      return pull.sha !== earlier && pull.body.includes(pull.sha) && pull;
+      const shown = withState(pull, await this.repo.call("GET", `/issues/${pull.number}/comments`)).state;
+      assert.match(shown, state);
+      return pull.sha !== earlier && shown.includes(pull.sha) && pull;
     });
   }
 
@@ -129,8 +131,8 @@ class Project {
     return this.repo.call("POST", `/issues/${number}/comments`, { body }, this.#users[author]);
   }
 
-  comments(number) {
-    return this.repo.call("GET", `/issues/${number}/comments`);
+  async comments(number) {
+    return (await this.repo.call("GET", `/issues/${number}/comments`)).filter((comment) => !isState(comment));
   }
 
   /** Returns the head of a branch on the host. */

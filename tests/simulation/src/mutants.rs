@@ -8,7 +8,7 @@ use crate::{Args, kinds::Kind, many};
 
 /// The bugs of `bugs.patch` and `git.patch` in `tests/mutants`, each with the faults that reveal it soonest. An
 /// empty list means any mix of faults.
-const BUGS: [(&str, &[Kind]); 30] = [
+const BUGS: [(&str, &[Kind]); 33] = [
     // Log entries are written but not synced.
     ("bug_no_fsync", &[Kind::Power, Kind::PowerAll]),
     // A vote is granted before it is synced to disk.
@@ -65,6 +65,12 @@ const BUGS: [(&str, &[Kind]); 30] = [
     ("bug_git_lands_before_a_known_check", &[]),
     // A landing does not wait for a workflow of the host that has not begun.
     ("bug_git_lands_before_a_workflow", &[]),
+    // A landing pushes its head, whatever the host's buttons allow.
+    ("bug_git_lands_by_any_push", &[]),
+    // The newest job of a name hides that of another workflow.
+    ("bug_git_lands_behind_a_namesake", &[]),
+    // Each change of a run closes its issue.
+    ("bug_git_lands_only_one_change", &[]),
     // A forced run deploys only what its commit has changed.
     ("bug_git_case_rolls_back_a_part", &[]),
     // A push deploys only what its branch has changed, although the environment has another branch.

@@ -14,6 +14,8 @@ import { listItems } from './polling.js';
  * @property {Record<string, any>} grants
  * @property {Verdict} [verdict] Of the default branch.
  * @property {RepositorySchedule[]} [schedules]
+ * @property {string} [agentFork]
+ * @property {boolean} [shareCiSecrets]
  * @property {string} [badgeUrl]
  * @property {boolean} [public]
  * @property {Record<string, { used: number, max: number }>} [limits]
@@ -44,7 +46,16 @@ import { listItems } from './polling.js';
  * @property {string} status `passed`, `failed`, `running`, `waiting`, `cancelled`, `skipped` or `none`.
  * @property {string} [reason] Why the status is `none`, and what to do.
  * @property {string} [testedSha] The earlier commit that `files` describes, if no file applies to `sha`.
- * @property {{ file: string, runId?: string, status: string }[]} files
+ * @property {FileVerdict[]} files
+ */
+
+/**
+ * @typedef {object} FileVerdict
+ * @property {string} file
+ * @property {string} status
+ * @property {string} [runId]
+ * @property {string} [url] The page of the run, for a workflow of the host's own CI.
+ * @property {{ name: string, url?: string }[]} [failedJobs]
  */
 
 /**
@@ -62,6 +73,8 @@ import { listItems } from './polling.js';
  * @property {number | string} [poll] In ms, or a text such as `1m`. 0 turns polling off.
  * @property {string} [notify]
  * @property {string[]} [tags]
+ * @property {string} [agentFork] The fork that gets the branches of agents, or `auto`.
+ * @property {boolean} [shareCiSecrets]
  * @property {boolean} [publicBadge]
  * @property {boolean} [public]
  * @property {number} [maxRunningTasks]

@@ -12,6 +12,8 @@ export type Repository = {
      */
     verdict?: Verdict;
     schedules?: RepositorySchedule[];
+    agentFork?: string;
+    shareCiSecrets?: boolean;
     badgeUrl?: string;
     public?: boolean;
     limits?: Record<string, {
@@ -59,10 +61,19 @@ export type Verdict = {
      * The earlier commit that `files` describes, if no file applies to `sha`.
      */
     testedSha?: string;
-    files: {
-        file: string;
-        runId?: string;
-        status: string;
+    files: FileVerdict[];
+};
+export type FileVerdict = {
+    file: string;
+    status: string;
+    runId?: string;
+    /**
+     * The page of the run, for a workflow of the host's own CI.
+     */
+    url?: string;
+    failedJobs?: {
+        name: string;
+        url?: string;
     }[];
 };
 export type Delivery = {
@@ -83,6 +94,11 @@ export type RepositorySettings = {
     poll?: number | string;
     notify?: string;
     tags?: string[];
+    /**
+     * The fork that gets the branches of agents, or `auto`.
+     */
+    agentFork?: string;
+    shareCiSecrets?: boolean;
     publicBadge?: boolean;
     public?: boolean;
     maxRunningTasks?: number;

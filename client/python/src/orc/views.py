@@ -277,7 +277,8 @@ class Delivery(View):
 class Verdict(View):
     """The result of the newest commit of a branch or pull request.
 
-    `files` have `file`, `status` and maybe `runId`. `reason` says why the status is `none`, and what to do.
+    `files` have `file`, `status` and maybe `runId`. A workflow of the host's own CI may have `url`, and the list
+    `failedJobs`. `reason` says why the status is `none`, and what to do.
     """
 
     ref: str

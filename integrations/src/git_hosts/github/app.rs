@@ -3,14 +3,15 @@
 use std::{
     collections::HashMap,
     path::Path,
+    sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
 
 use aws_lc_rs::signature::RsaKeyPair;
 use orc_client::wire::Timestamp;
-use orc_internal::{jwt, outside::Credential};
+use orc_internal::{git_host::HostKind, jwt, outside::Credential};
 use parking_lot::Mutex;
-use reqwest::{Method, StatusCode};
+use reqwest::{Method, RequestBuilder, StatusCode, header::AUTHORIZATION};
 use rustls::pki_types::{PrivateKeyDer, pem::PemObject};
 use serde_json::{Value, json};
 
@@ -18,6 +19,7 @@ use super::repository_url;
 use crate::{
     Error,
     git_hosts::host::{Api, Failure, reread},
+    http,
 };
 
 /// GitHub accepts a JWT that ends within ten minutes. These times allow for a clock that differs by minutes.
@@ -46,6 +48,35 @@ pub(in crate::git_hosts) struct Installation {
     token: String,
     /// The time since 1970 at which the token ends.
     expires: Duration,
+}
+
+/// Replaces a token that GitHub has revoked before its end, as it does when the app is installed again.
+#[derive(Clone)]
+pub(in crate::git_hosts) struct Renewal {
+    pub(in crate::git_hosts) app: Arc<App>,
+    pub(in crate::git_hosts) repository: String,
+    pub(in crate::git_hosts) token: String,
+}
+
+impl Renewal {
+    /// Gives a request to the API or to git a new token.
+    pub(in crate::git_hosts) async fn renew(
+        &self,
+        api: &Api,
+        request: RequestBuilder,
+    ) -> Result<RequestBuilder, Failure> {
+        self.app.forget_token(&self.token);
+        let installation = self.app.installation(api, &self.repository).await?;
+        let (client, request) = request.build_split();
+        let mut request = request.map_err(|error| Failure::Outage(http::describe(error)))?;
+        let old = request.headers_mut().remove(AUTHORIZATION);
+        let request = RequestBuilder::from_parts(client, request);
+        Ok(if old.is_some_and(|value| value.as_bytes().starts_with(b"Basic ")) {
+            request.basic_auth(HostKind::GitHub.git_user(), Some(installation.token()))
+        } else {
+            request.bearer_auth(installation.token())
+        })
+    }
 }
 
 impl Installation {
@@ -110,6 +141,11 @@ impl App {
 
     pub(super) fn forget(&self, installation: &Installation) {
         self.installations.lock().remove(&installation.owner);
+    }
+
+    /// Keeps a newer token of the same installation.
+    pub(in crate::git_hosts) fn forget_token(&self, token: &str) {
+        self.installations.lock().retain(|_, installation| installation.token != token);
     }
 
     async fn create_token(&self, api: &Api, repository: &str) -> Result<Value, Failure> {

@@ -9,7 +9,7 @@ use reqwest::Url;
 
 use super::host::Api;
 
-pub(super) use app::App;
+pub(super) use app::{App, Renewal};
 pub(super) use checks::Checks;
 
 pub(super) fn repository_url(api: &Api, repository: &str, path: &[&str]) -> Url {

@@ -100,7 +100,22 @@ pub(super) async fn read(
     sha: &str,
     request: &ReadRepository,
 ) -> Result<Box<dyn Transfer>, HostError> {
-    let remote = &*hosts.signed_in(remote).await?;
+    let signed_in = hosts.signed_in(remote).await?;
+    match read_as(hosts, &signed_in, sha, request).await {
+        Err(HostError::Token(_)) if remote.app_id.is_some() => {
+            hosts.forget_token(remote, &signed_in.token);
+            read_as(hosts, &*hosts.signed_in(remote).await?, sha, request).await
+        }
+        answer => answer,
+    }
+}
+
+async fn read_as(
+    hosts: &Hosts,
+    remote: &Remote,
+    sha: &str,
+    request: &ReadRepository,
+) -> Result<Box<dyn Transfer>, HostError> {
     let content = match &request.lfs {
         Some(object) if remote.clone_url.starts_with("http") => {
             Content::Http(lfs(hosts.http()?, remote, object).await?)
@@ -177,21 +192,30 @@ async fn lfs(client: &Client, remote: &Remote, object: &LfsObject) -> Result<Res
             "the host does not send this LFS file ({reason}): push it with `git lfs push`"
         ))
     })?;
-    let mut url = first.clone();
+    let mut request = client.get(first);
+    for (name, value) in download["header"].as_object().into_iter().flatten() {
+        request = request.header(name.as_str(), value.as_str().unwrap_or_default());
+    }
+    accepted(remote, self::download(client, request).await?)
+}
+
+/// Follows redirects. Only the origin of the first request gets its headers, which may have a credential.
+pub(super) async fn download(client: &Client, first: RequestBuilder) -> Result<Response, HostError> {
+    let first = first.build().map_err(outage)?;
+    let mut url = first.url().clone();
     for _ in 0..REDIRECTS_MAX {
         let mut request = client.get(url.clone()).timeout(TRANSFER_TIMEOUT);
-        let headers = download["header"].as_object().filter(|_| url.origin() == first.origin());
-        for (name, value) in headers.into_iter().flatten() {
-            request = request.header(name.as_str(), value.as_str().unwrap_or_default());
+        if url.origin() == first.url().origin() {
+            request = request.headers(first.headers().clone());
         }
         let response = request.send().await.map_err(outage)?;
         let next = response.headers().get("location").and_then(|next| url.join(next.to_str().ok()?).ok());
         match next.filter(|_| response.status().is_redirection()) {
             Some(next) => url = next,
-            None => return accepted(remote, response),
+            None => return Ok(response),
         }
     }
-    Err(HostError::Invalid(format!("the host redirected the download of an LFS file {REDIRECTS_MAX} times")))
+    Err(HostError::Invalid(format!("the host redirected a download {REDIRECTS_MAX} times")))
 }
 
 async fn local_lfs(remote: &Remote, object: &LfsObject) -> Result<Content, HostError> {

@@ -29,9 +29,9 @@ impl Repository<'_> {
         self.well_formed(by_host!(self.service, commit(&answer)))
     }
 
-    pub(super) async fn first_parent(&self, sha: &str) -> Result<Option<String>, HostError> {
+    pub(super) async fn parents(&self, sha: &str) -> Result<Vec<String>, HostError> {
         let answer = self.get_commit(sha).await?;
-        Ok(self.well_formed(by_host!(self.service, parents(&answer)))?.into_iter().next())
+        self.well_formed(by_host!(self.service, parents(&answer)))
     }
 
     async fn get_commit(&self, sha: &str) -> Result<Value, HostError> {

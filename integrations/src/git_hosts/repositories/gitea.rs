@@ -183,6 +183,7 @@ pub(super) fn merge_call(method: MergeMethod, sha: &str) -> Option<(Method, Valu
         MergeMethod::FastForward => "fast-forward-only",
         MergeMethod::Merge => "merge",
         MergeMethod::Squash => "squash",
+        MergeMethod::Rebase => "rebase",
     };
     Some((Method::POST, json!({"Do": style, "head_commit_id": sha})))
 }

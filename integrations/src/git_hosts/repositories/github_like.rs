@@ -132,6 +132,7 @@ pub(super) fn pull_request(answer: &Value, path: &str) -> Result<Option<PullRequ
         sha: head.sha.unwrap_or_default(),
         // On Gitea, a reader can push to `refs/for/main`. That head is in the repository, but on no branch.
         is_fork: !is_own || head.r#ref.starts_with("refs/"),
+        source_id: head.repo.and_then(|repo| repo.id),
         branch: head.r#ref,
         base: base.r#ref,
         author: login(user),
@@ -157,6 +158,7 @@ pub(super) fn proposal(answer: &Value, request: PullRequest) -> Result<Proposal,
         body: body.unwrap_or_default(),
         is_open: !merged && state != "closed",
         merged_as: merged.then(|| merge_commit_sha.unwrap_or_else(|| request.sha.clone())),
+        may_conflict: answer["mergeable"] == false,
         obstacle: (!is_mergeable).then(|| mergeable_state.unwrap_or_default()),
         request,
     })

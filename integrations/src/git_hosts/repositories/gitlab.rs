@@ -174,6 +174,7 @@ fn translate(request: Request) -> Option<PullRequest> {
         number: request.iid,
         sha: request.sha.unwrap_or_default(),
         is_fork: request.source_project_id != Some(request.target_project_id),
+        source_id: request.source_project_id,
         branch: request.source_branch,
         base: request.target_branch,
         author: login(request.author),
@@ -201,6 +202,8 @@ pub(super) fn proposal(answer: &Value, request: PullRequest) -> Result<Proposal,
         body: details.description.unwrap_or_default(),
         is_open: !is_merged && details.state != "closed",
         merged_as: is_merged.then(|| commit.unwrap_or_else(|| request.sha.clone())),
+        may_conflict: answer["has_conflicts"] == true
+            || details.detailed_merge_status.as_deref() == Some("conflict"),
         obstacle: Some(details.detailed_merge_status.unwrap_or_default())
             .filter(|status| status != "mergeable"),
         request,

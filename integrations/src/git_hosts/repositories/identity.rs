@@ -40,7 +40,7 @@ impl Repository<'_> {
         self.identity_in(&about)
     }
 
-    fn identity_in(&self, answer: &Value) -> Result<Identity, HostError> {
+    pub(super) fn identity_in(&self, answer: &Value) -> Result<Identity, HostError> {
         let about = read::<About>(answer).ok().filter(|about| is_inside(&about.full_name));
         let unnamed =
             || unavailable(format!("{} gave no id and name for {}", self.service, self.remote.path));

@@ -35,6 +35,7 @@ pub(crate) async fn locate(
             token: String::new(),
             app_id: None,
             is_polling: false,
+            agent_fork: None,
         }
     };
     match (kind, origin.as_str()) {
@@ -124,6 +125,7 @@ fn plain(address: &str, kind: Option<HostKind>) -> Result<Remote, HostError> {
         token: String::new(),
         app_id: None,
         is_polling: false,
+        agent_fork: None,
     })
 }
 

@@ -1,6 +1,7 @@
 //! The node's client for connected repositories. `rest` and its neighbours call the API of a host, and `plain`
 //! runs git for a repository that has none. `gitea`, `github` and `gitlab` hold what differs between the hosts.
 
+mod agent_fork;
 mod ancestry;
 mod answers;
 mod changes;
@@ -16,6 +17,7 @@ mod gitlab;
 mod hooks;
 mod identity;
 mod issues;
+mod jobs;
 mod kept;
 mod labels;
 mod line_comments;
@@ -30,6 +32,7 @@ mod refs;
 mod rest;
 mod reviews;
 mod rights;
+mod status_runs;
 mod statuses;
 mod trains;
 mod workflows;
@@ -44,10 +47,10 @@ use orc_client::wire::{ReadRepository, Timestamp};
 use orc_internal::{
     commit_status::{Shown, Status, one_line},
     git_host::{
-        Answer, Comment, CommitInfo, CommitStatus, Delivery, Diff, Draft, GitHosts, Heads, HostError,
-        HostKind, Identity, Issue, Labeling, LineComment, Merge, MergeResult, MergeRules, NewReview,
-        Proposal, PullRequest, Push, QueueRequest, QueueState, QueueTests, Remote, Review, Right, SentStatus,
-        StatusPlace, Thread, Transfer, WorkflowRun,
+        Answer, Comment, CommitInfo, CommitStatus, Delivery, Diff, Draft, FailedJob, ForkRules, GitHosts,
+        Heads, Hindrance, HostError, HostKind, Identity, Issue, Labeling, LineComment, Merge, MergeResult,
+        MergeRules, NewReview, Proposal, PullRequest, Push, QueueRequest, QueueState, QueueTests, Remote,
+        Review, Right, SentStatus, StatusPlace, Thread, Transfer, WorkflowRun,
     },
 };
 
@@ -136,16 +139,13 @@ impl Hosts {
                 )));
             }
         };
-        let remote = self.signed_in(remote).await?;
+        let (stored, remote) = (remote, self.signed_in(remote).await?);
         if !is_token(&remote.token) {
             let fix = rest::token_advice(service);
             return Err(HostError::Token(format!("the token for {service} is missing or malformed: {fix}")));
         }
-        Ok(Repository {
-            service,
-            account: Account::new(self.api(service, &remote)?, remote.token.clone().into()),
-            remote,
-        })
+        let api = self.api(service, &remote)?.renewing(self.renewal(stored, &remote.token)?);
+        Ok(Repository { service, account: Account::new(api, remote.token.clone().into()), remote })
     }
 }
 
@@ -195,13 +195,22 @@ impl GitHosts for Hosts {
         Box::pin(async move {
             match remote.kind {
                 HostKind::Git => plain::heads(remote, prefixes).await,
-                _ => self.hosted(remote).await?.heads(self.http()?, prefixes).await,
+                _ => self.heads_with_fork(remote, prefixes).await,
             }
         })
     }
 
     fn contains<'a>(&'a self, remote: &'a Remote, sha: &'a str, ancestor: &'a str) -> Answer<'a, bool> {
-        Box::pin(ancestry::contains(self, remote, sha, ancestor))
+        Box::pin(async move {
+            match ancestry::contains(self, remote, sha, ancestor).await {
+                // Gitea copies the head of a fork's pull request in the background.
+                Err(HostError::NotFound(message)) => match self.agent_fork(remote).await? {
+                    Some(fork) => ancestry::contains(self, &fork.remote, sha, ancestor).await,
+                    None => Err(HostError::NotFound(message)),
+                },
+                answer => answer,
+            }
+        })
     }
 
     fn may_poll<'a>(&'a self, remote: &'a Remote) -> Answer<'a, bool> {
@@ -218,7 +227,11 @@ impl GitHosts for Hosts {
         Box::pin(async move {
             match remote.kind {
                 HostKind::Git => Ok(Vec::new()),
-                _ => self.hosted(remote).await?.pull_requests(&self.pull_requests).await,
+                _ => {
+                    let repository = self.hosted(remote).await?;
+                    let open = repository.pull_requests(&self.pull_requests).await?;
+                    Ok(open.into_iter().map(|request| repository.with_own_fork(request)).collect())
+                }
             }
         })
     }
@@ -364,7 +377,13 @@ impl GitHosts for Hosts {
     }
 
     fn push<'a>(&'a self, remote: &'a Remote, push: Push<'a>) -> Answer<'a, ()> {
-        Box::pin(async move { self.hosted(remote).await?.push(self.http()?, push).await })
+        Box::pin(async move {
+            let own = self.hosted(remote).await?;
+            let Some(fork) = self.fork_with(remote, push.branch).await? else {
+                return own.push(self.http()?, push).await;
+            };
+            fork.push_to_fork(self.http()?, push, agent_fork::default_branch(&own.describe().await?)).await
+        })
     }
 
     fn proposal<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Proposal> {
@@ -377,7 +396,13 @@ impl GitHosts for Hosts {
         branch: &'a str,
         base: &'a str,
     ) -> Answer<'a, Option<u64>> {
-        Box::pin(async move { self.hosted(remote).await?.find_proposal(branch, base).await })
+        Box::pin(async move {
+            let own = self.hosted(remote).await?;
+            match (own.find_proposal(&own, branch, base).await?, self.fork_with(remote, branch).await?) {
+                (None, Some(fork)) => own.find_proposal(&fork, branch, base).await,
+                (found, _) => Ok(found),
+            }
+        })
     }
 
     fn line_comments<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Vec<LineComment>> {
@@ -439,11 +464,49 @@ impl GitHosts for Hosts {
     }
 
     fn propose<'a>(&'a self, remote: &'a Remote, draft: Draft<'a>) -> Answer<'a, (u64, String)> {
-        Box::pin(async move { self.hosted(remote).await?.propose(draft).await })
+        Box::pin(async move {
+            let fork =
+                if draft.number.is_none() { self.fork_with(remote, draft.branch).await? } else { None };
+            let source = match fork {
+                Some(fork) => fork.source_of_request(draft.branch).await,
+                None => serde_json::Map::new(),
+            };
+            self.hosted(remote).await?.propose(draft, source).await
+        })
     }
 
-    fn first_parent<'a>(&'a self, remote: &'a Remote, sha: &'a str) -> Answer<'a, Option<String>> {
-        Box::pin(async move { self.hosted(remote).await?.first_parent(checked(sha)?).await })
+    fn parents<'a>(&'a self, remote: &'a Remote, sha: &'a str) -> Answer<'a, Vec<String>> {
+        Box::pin(async move {
+            match self.hosted(remote).await?.parents(checked(sha)?).await {
+                Err(HostError::NotFound(message)) => {
+                    self.agent_fork(remote).await?.ok_or(HostError::NotFound(message))?.parents(sha).await
+                }
+                answer => answer,
+            }
+        })
+    }
+
+    fn hindrances<'a>(&'a self, remote: &'a Remote, branch: &'a str) -> Answer<'a, BTreeSet<Hindrance>> {
+        Box::pin(async move { self.hosted(remote).await?.hindrances(branch).await })
+    }
+
+    fn fork<'a>(&'a self, remote: &'a Remote, path: Option<&'a str>) -> Answer<'a, Identity> {
+        Box::pin(self.find_fork(remote, path))
+    }
+
+    fn fork_rules<'a>(&'a self, remote: &'a Remote) -> Answer<'a, Option<ForkRules>> {
+        Box::pin(async move { self.hosted(remote).await?.fork_rules().await })
+    }
+
+    fn failed_job<'a>(
+        &'a self,
+        remote: &'a Remote,
+        sha: &'a str,
+        check: &'a CommitStatus,
+    ) -> Answer<'a, FailedJob> {
+        Box::pin(
+            async move { self.hosted(remote).await?.failed_job(self.http()?, checked(sha)?, check).await },
+        )
     }
 
     fn merge<'a>(&'a self, remote: &'a Remote, merge: Merge<'a>) -> Answer<'a, MergeResult> {
@@ -484,11 +547,23 @@ impl GitHosts for Hosts {
     }
 
     fn delete_branch<'a>(&'a self, remote: &'a Remote, branch: &'a str, sha: &'a str) -> Answer<'a, ()> {
-        Box::pin(async move { self.hosted(remote).await?.delete_branch(self.http()?, branch, sha).await })
+        Box::pin(async move {
+            let home = match self.fork_with(remote, branch).await? {
+                Some(fork) => fork,
+                None => self.hosted(remote).await?,
+            };
+            home.delete_branch(self.http()?, branch, sha).await
+        })
     }
 
     fn check_push<'a>(&'a self, remote: &'a Remote) -> Answer<'a, ()> {
-        Box::pin(async move { self.hosted(remote).await?.check_push(self.http()?).await })
+        Box::pin(async move {
+            self.hosted(remote).await?.check_push(self.http()?).await?;
+            match self.agent_fork(remote).await? {
+                Some(fork) => fork.check_push(self.http()?).await,
+                None => Ok(()),
+            }
+        })
     }
 
     fn check_right<'a>(&'a self, remote: &'a Remote, right: Right) -> Answer<'a, ()> {

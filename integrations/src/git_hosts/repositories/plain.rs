@@ -350,7 +350,16 @@ pub(super) mod tests {
         let ((path, api_url, token), clone_url) = (Default::default(), folder.display().to_string());
         (
             folder,
-            Remote { kind: HostKind::Git, path, clone_url, api_url, token, app_id: None, is_polling: false },
+            Remote {
+                kind: HostKind::Git,
+                path,
+                clone_url,
+                api_url,
+                token,
+                app_id: None,
+                is_polling: false,
+                agent_fork: None,
+            },
         )
     }
 

@@ -42,12 +42,19 @@ impl Repository<'_> {
         self.well_formed(by_host!(self.service, proposal(&found, request)))
     }
 
-    pub(super) async fn find_proposal(&self, branch: &str, base: &str) -> Result<Option<u64>, HostError> {
-        let head = format!("{}:{branch}", self.remote.path.split('/').next().unwrap_or_default());
+    /// `source` is the repository itself, or the fork of its agents.
+    pub(super) async fn find_proposal(
+        &self,
+        source: &Repository<'_>,
+        branch: &str,
+        base: &str,
+    ) -> Result<Option<u64>, HostError> {
+        let head = source.head_label(branch);
         let filter = match self.service {
             // Its list has no filter, and forgets the name of a deleted branch.
             Service::Gitea => {
-                let answer = optional(self.get(&[self.requests_path(), base, branch], &[]).await);
+                let head = if source.remote.path == self.remote.path { branch } else { &head };
+                let answer = optional(self.get(&[self.requests_path(), base, head], &[]).await);
                 let found = answer.map_err(|failure| self.explain(Need::PullRequests, failure))?;
                 return self.well_formed(found.map(|found| field::<u64>(&found, "number")).transpose());
             }
@@ -58,12 +65,17 @@ impl Repository<'_> {
         let read = |request: &Value| by_host!(self.service, pull_request(request, "")).ok().flatten();
         let listed =
             self.list(url, read).await.map_err(|failure| self.explain(Need::PullRequests, failure))?;
-        let all = listed.into_iter().flatten();
+        let all = listed.into_iter().flatten().map(|request| self.with_own_fork(request));
         let own = all.filter(|request| !request.is_fork && request.branch == branch && request.base == base);
         Ok(own.map(|request| request.number).min())
     }
 
-    pub(super) async fn propose(&self, draft: Draft<'_>) -> Result<(u64, String), HostError> {
+    /// `source` has the fields that name the branch of a fork.
+    pub(super) async fn propose(
+        &self,
+        draft: Draft<'_>,
+        source: serde_json::Map<String, Value>,
+    ) -> Result<(u64, String), HostError> {
         let edit = by_host!(self.service, EDIT_METHOD);
         let [text, head, base] = by_host!(self.service, DRAFT_FIELDS);
         let mut body = json!({"title": draft.title});
@@ -75,6 +87,7 @@ impl Repository<'_> {
             None => {
                 body[head] = draft.branch.into();
                 body[base] = draft.base.into();
+                source.into_iter().for_each(|(name, value)| body[name] = value);
                 self.account.request(Method::POST, self.url(&[self.requests_path()], &[]))
             }
         };
@@ -172,7 +185,7 @@ impl Repository<'_> {
 fn refusal(cause: String) -> MergeResult {
     if PENDING_WORDS.iter().any(|words| cause.contains(*words)) {
         MergeResult::Pending(cause)
-    } else if cause.contains("not allowed") {
+    } else if cause.contains("not allowed") || cause.contains("linear") {
         MergeResult::MethodRefused(cause)
     } else {
         MergeResult::Refused(cause)
@@ -195,6 +208,7 @@ mod tests {
         for text in [
             "fast-forward-only is not allowed an allowed merge style for this repository",
             "Merge commits are not allowed on this repository.",
+            "The history has to be linear.",
         ] {
             assert_eq!(refusal(text.to_owned()), MergeResult::MethodRefused(text.to_owned()));
         }

@@ -79,8 +79,14 @@ impl Repository<'_> {
                 let explanation = explanation.replace(&self.remote.token, "***");
                 let cause =
                     format!("{}: {}", first_line(reason), one_line(&explanation, EXPLANATION_CHARS_MAX));
+                let fix = match service {
+                    Service::GitHub => {
+                        ", and that the token has the scope `workflow`, or the permission Workflows"
+                    }
+                    Service::Gitea | Service::GitLab => "",
+                };
                 Err(HostError::Invalid(format!(
-                    "{service} refused the push to {branch} ({}): check the rules that protect this branch",
+                    "{service} refused the push to {branch} ({}): check the rules that protect this branch{fix}",
                     cause.trim_end_matches(": ")
                 )))
             }

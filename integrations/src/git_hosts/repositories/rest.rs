@@ -115,7 +115,9 @@ impl Repository<'_> {
 
     pub(super) fn read_request(&self, answer: &Value, number: u64) -> Result<PullRequest, HostError> {
         let early = || unavailable(format!("{} shows no head of pull request {number} yet", self.service));
-        self.well_formed(by_host!(self.service, pull_request(answer, "")))?.ok_or_else(early)
+        self.well_formed(by_host!(self.service, pull_request(answer, "")))?
+            .map(|request| self.with_own_fork(request))
+            .ok_or_else(early)
     }
 
     pub(super) async fn may_write(&self, login: &str) -> Result<bool, HostError> {

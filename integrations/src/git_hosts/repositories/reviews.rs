@@ -21,6 +21,9 @@ use crate::git_hosts::{
     host::Failure,
 };
 
+const DESCRIPTION_CHARS_MAX: usize = 2_000;
+const LINK_BYTES_MAX: usize = 2_000;
+
 /// A status with its id, and with its ref on GitLab or its suite on GitHub.
 pub(super) type Listed = (u64, Option<String>, CommitStatus);
 
@@ -47,6 +50,9 @@ impl Repository<'_> {
             failure => self.explain(Need::Code, failure),
         };
         let mut all = newest(self.listed_statuses(sha, pull_request).await.map_err(explain)?);
+        for status in &mut all {
+            status.url = self.link(status.url.as_deref());
+        }
         if self.service == Service::GitHub {
             all.extend(newest(self.check_runs(sha).await.map_err(explain)?.unwrap_or_default()));
         }
@@ -63,7 +69,18 @@ impl Repository<'_> {
         self.well_formed(reviews)
     }
 
-    async fn listed_statuses(&self, sha: &str, pull_request: Option<u64>) -> Result<Vec<Listed>, Failure> {
+    /// Gitea's own links have no origin. Any writer can set the link of a status, also to a script.
+    pub(super) fn link(&self, link: Option<&str>) -> Option<String> {
+        let url =
+            Url::parse(&self.remote.clone_url).ok()?.join(link.filter(|link| !link.is_empty())?).ok()?;
+        (matches!(url.scheme(), "http" | "https") && url.as_str().len() <= LINK_BYTES_MAX).then(|| url.into())
+    }
+
+    pub(super) async fn listed_statuses(
+        &self,
+        sha: &str,
+        pull_request: Option<u64>,
+    ) -> Result<Vec<Listed>, Failure> {
         let mut commits = vec![sha.to_owned()];
         if let (Service::GitLab, Some(number)) = (self.service, pull_request) {
             let reference = Some(format!("{REQUEST_REFS}{number}/head"));
@@ -98,16 +115,36 @@ fn status(service: Service, answer: &Value) -> Result<Listed, Malformed> {
     let (name, word): (String, String) = (field(answer, name_field)?, field(answer, state_field)?);
     // An optional job of GitLab decides nothing, and may never be started.
     let is_optional = answer["allow_failure"] == true;
+    let suite = answer["target_url"].as_str().filter(|_| service == Service::Gitea).and_then(run_in_link);
     let state = match word.as_str() {
         _ if is_optional => SentState::Green,
         // `orc` sends this word for a run without a verdict, and Jenkins for a failed build.
         "error" if !name.starts_with("orc/") => SentState::Red,
+        // Gitea Actions has no other state for this.
+        "failure" if suite.is_some() && answer["description"] == "Has been cancelled" => SentState::Cancelled,
         word => state_of(word),
     };
     let is_skipped = is_skip(&word) || (is_optional && word != "success");
-    let suite = answer["target_url"].as_str().filter(|_| service == Service::Gitea).and_then(run_in_link);
     let reference = answer["ref"].as_str().map(str::to_owned);
-    Ok((field(answer, "id")?, reference, CommitStatus { name: first_line(&name), state, is_skipped, suite }))
+    let id = field(answer, "id")?;
+    let status = CommitStatus {
+        is_skipped,
+        suite,
+        // On GitLab, jobs and the statuses of other systems share their ids.
+        job: (service == Service::GitLab).then_some(id),
+        description: description(state, &[&answer["description"]]),
+        url: answer["target_url"].as_str().map(str::to_owned),
+        ..CommitStatus::new(first_line(&name), state)
+    };
+    Ok((id, reference, status))
+}
+
+pub(super) fn description(state: SentState, parts: &[&Value]) -> String {
+    let texts = parts
+        .iter()
+        .filter_map(|part| part.as_str())
+        .filter(|text| state == SentState::Red && !text.is_empty());
+    texts.collect::<Vec<_>>().join("\n").chars().take(DESCRIPTION_CHARS_MAX).collect()
 }
 
 pub(super) fn is_skip(word: &str) -> bool {

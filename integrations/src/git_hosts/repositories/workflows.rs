@@ -10,7 +10,7 @@ use super::{
     first_line, github,
     pages::LIST_MAX,
     rest::{Need, Repository, by_host},
-    reviews::{Listed, is_skip, state_of},
+    reviews::{Listed, description, is_skip, state_of},
 };
 use crate::git_hosts::{
     commit::Service,
@@ -33,18 +33,28 @@ struct RunAnswer {
     status: Option<String>,
     conclusion: Option<String>,
     check_suite_id: Option<u64>,
+    head_branch: Option<String>,
     html_url: String,
 }
 
 impl Repository<'_> {
     pub(super) async fn workflow_runs(&self, sha: &str) -> Result<Option<Vec<WorkflowRun>>, HostError> {
-        let listed = self.list_of_actions("runs", &[("head_sha", sha)], "workflow_runs").await?;
-        // Forgejo has this call too, but its runs name no path.
-        let Some(listed) = listed.filter(|runs| runs.iter().all(|run| run["path"].is_string())) else {
-            return Ok(None);
+        let Some(listed) = self.listed_runs(sha).await? else {
+            return if self.service == Service::Gitea { self.runs_in_statuses(sha).await } else { Ok(None) };
         };
         let own = listed.iter().filter(|run| run["head_sha"] == sha);
-        self.well_formed(own.filter_map(|run| workflow_run(run).transpose()).collect()).map(Some)
+        let mut runs: Vec<WorkflowRun> =
+            self.well_formed(own.filter_map(|run| workflow_run(run).transpose()).collect())?;
+        for run in &mut runs {
+            run.url = self.link(run.url.as_deref());
+        }
+        Ok(Some(runs))
+    }
+
+    pub(super) async fn listed_runs(&self, sha: &str) -> Result<Option<Vec<Value>>, HostError> {
+        let listed = self.list_of_actions("runs", &[("head_sha", sha)], "workflow_runs").await?;
+        // Forgejo has this call too, but its runs name no path.
+        Ok(listed.filter(|runs| runs.iter().all(|run| run["path"].is_string())))
     }
 
     pub(super) async fn active_workflows(&self) -> Result<Vec<String>, HostError> {
@@ -94,7 +104,7 @@ impl Repository<'_> {
     }
 
     /// `None` if Actions are turned off, unknown to the host, or hidden from the token.
-    async fn list_of_actions(
+    pub(super) async fn list_of_actions(
         &self,
         list: &str,
         query: &[(&str, &str)],
@@ -110,7 +120,7 @@ impl Repository<'_> {
     }
 
     /// Reads all pages of a list that is the field `name` of each answer. A cut list could lack a red check.
-    async fn counted_list(
+    pub(super) async fn counted_list(
         &self,
         path: &[&str],
         query: &[(&str, &str)],
@@ -144,17 +154,23 @@ pub(super) fn run_in_link(link: &str) -> Option<u64> {
 
 /// `None` for a run that has no suite, and so no jobs.
 fn workflow_run(answer: &Value) -> Result<Option<WorkflowRun>, Malformed> {
-    let RunAnswer { path, event, status, conclusion, check_suite_id, html_url } = read(answer)?;
+    let RunAnswer { path, event, status, conclusion, check_suite_id, head_branch, html_url } = read(answer)?;
     let word = conclusion.filter(|_| status.as_deref() != Some("in_progress")).unwrap_or_default();
     let path = path.split('@').next().unwrap_or_default();
     Ok(check_suite_id.or_else(|| run_in_link(&html_url)).map(|suite| WorkflowRun {
         suite,
         file: first_line(path.rsplit('/').next().unwrap_or_default()),
-        // Gitea has a name for each kind of change of a pull request.
-        event: if PULL_REQUEST_EVENTS.contains(&&*event) { "pull_request".to_owned() } else { event },
+        event: event_in_file(&event),
+        branch: head_branch,
         state: state_of(&word),
         is_skipped: is_skip(&word),
+        url: Some(html_url),
     }))
+}
+
+/// Gitea has a name for each kind of change of a pull request.
+pub(super) fn event_in_file(event: &str) -> String {
+    if PULL_REQUEST_EVENTS.contains(&event) { "pull_request" } else { event }.to_owned()
 }
 
 fn check_run(answer: &Value) -> Result<Listed, Malformed> {
@@ -162,13 +178,16 @@ fn check_run(answer: &Value) -> Result<Listed, Malformed> {
     let (name, word): (String, Option<String>) = (field(answer, "name")?, field(answer, "conclusion")?);
     let suite: Option<u64> = field(answer, "check_suite.id")?;
     let state = word.as_deref().map_or(SentState::Pending, state_of);
+    let id = field(answer, "id")?;
     let status = CommitStatus {
-        name: first_line(&name),
-        state,
         is_skipped: word.as_deref().is_some_and(is_skip),
         suite,
+        job: Some(id),
+        description: description(state, &[&answer["output"]["title"], &answer["output"]["summary"]]),
+        url: answer["html_url"].as_str().filter(|url| url.starts_with("http")).map(str::to_owned),
+        ..CommitStatus::new(first_line(&name), state)
     };
-    Ok((field(answer, "id")?, suite.map(|id| id.to_string()), status))
+    Ok((id, suite.map(|id| id.to_string()), status))
 }
 
 /// Gitea enforces a pattern with other signs than `*` by itself.
@@ -191,10 +210,11 @@ mod tests {
             ("ci.yml@refs/pull/1/head", "pull_request_sync", json!(null), "/a/b/actions/runs/5"),
         ] {
             let answer = json!({"path": path, "event": event, "check_suite_id": suite, "html_url": link});
-            let (file, event) = ("ci.yml".to_owned(), "pull_request".to_owned());
-            let expected =
-                WorkflowRun { suite: 5, file, event, state: SentState::Pending, is_skipped: false };
-            assert_eq!(workflow_run(&answer).unwrap(), Some(expected));
+            let run = workflow_run(&answer).unwrap().unwrap();
+            assert_eq!(
+                (run.suite, &*run.file, &*run.event, run.state),
+                (5, "ci.yml", "pull_request", SentState::Pending)
+            );
         }
     }
 }

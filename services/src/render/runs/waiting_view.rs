@@ -249,9 +249,10 @@ impl WaitContext {
     fn of_whole(&self, run: &Run) -> Option<WaitingFor> {
         match run.status {
             RunStatus::Queued if run.held_step().is_some() => None, // that step explains the wait
-            RunStatus::Queued if run.awaits_lineage => {
-                Some(reason("history", "the leader asks the host whether this commit may still be deployed"))
-            }
+            RunStatus::Queued if run.awaits_lineage => Some(reason(
+                "history",
+                "the leader asks the host whether this commit may still be deployed, and waits for any workflow in the environment's `after`",
+            )),
             RunStatus::Queued | RunStatus::Woken => {
                 let grouped = run.group.as_ref().and_then(|group| of_group(group, &self.holders));
                 if grouped.is_some() {

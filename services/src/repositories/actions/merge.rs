@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use orc_api::repo_actions::{HOST_UNAVAILABLE, MERGE_REFUSED};
+use orc_domain::GitOrigin;
 use orc_internal::git_host::{Heads, HostError, Merge, MergeMethod, MergeResult, Proposal, Thread};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -26,6 +27,15 @@ pub(super) struct Arguments {
     method: Option<MergeMethod>,
     #[serde(default)]
     allow_moved_base: bool,
+    #[serde(default)]
+    checks: Waivers,
+}
+
+/// The argument `checks`.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Waivers {
+    ignore: Vec<String>,
 }
 
 enum Tried {
@@ -39,7 +49,8 @@ impl Arguments {
     /// also compares the base.
     fn methods(&self) -> &'static [MergeMethod] {
         match self.method {
-            None => &[MergeMethod::FastForward, MergeMethod::Merge, MergeMethod::Squash],
+            None => &MergeMethod::ALL,
+            Some(MergeMethod::Rebase) => &[MergeMethod::Rebase],
             Some(MergeMethod::FastForward) => &[MergeMethod::FastForward],
             Some(MergeMethod::Merge) => &[MergeMethod::Merge],
             Some(MergeMethod::Squash) if self.allow_moved_base => &[MergeMethod::Squash],
@@ -73,8 +84,10 @@ impl Action<'_> {
         method: MergeMethod,
         subject: &Subject,
     ) -> Result<Tried, Failed> {
-        let heads = self.hosts.heads(&self.remote, &[reference::BRANCHES]).await.map_err(unread)?;
-        let proposal = self.hosts.proposal(&self.remote, subject.number).await.map_err(unread)?;
+        let of_agents = reference::of_branch(GitOrigin::AGENT_BRANCHES);
+        let heads =
+            self.hosts.heads(&self.remote, &[reference::BRANCHES, &of_agents]).await.map_err(unread)?;
+        let mut proposal = self.hosts.proposal(&self.remote, subject.number).await.map_err(unread)?;
         // An earlier call may have merged it. After a push, a host needs a moment to mark the pull request.
         let (request, target) = (&proposal.request, self.target()?);
         if proposal.merged_as.is_some()
@@ -95,10 +108,15 @@ impl Action<'_> {
         let method =
             choose_method(arguments, method, subject, &proposal, &heads, target).map_err(unmerged)?;
         self.check_issue().await.map_err(unmerged)?;
-        self.check_ready(subject, &proposal, tip)
-            .await
-            .and_then(|()| self.check_wanted())
-            .map_err(unmerged)?;
+        let has_waiver =
+            self.check_ready(subject, &proposal, tip, &arguments.checks.ignore).await.map_err(unmerged)?;
+        // GitHub uses this word for any check that is neither green nor required.
+        if has_waiver && proposal.obstacle.as_deref() == Some("unstable") {
+            let hides_checks =
+                self.hosts.hides_checks(&self.remote, &subject.commit).await.map_err(unread)?;
+            proposal.obstacle.take_if(|_| !hides_checks);
+        }
+        self.check_wanted().map_err(unmerged)?;
         let merge = Merge { proposal: &proposal, commit: &subject.commit, parent: &subject.base, method };
         match self.hosts.merge(&self.remote, merge).await {
             Ok(MergeResult::Merged) if method == MergeMethod::FastForward => {
@@ -144,7 +162,9 @@ impl Action<'_> {
             flaw = self.late_veto(number, None).await;
         }
         if matches!(flaw, Ok(None)) {
-            flaw = self.late_failure(number, &subject.commit, &[]).await;
+            flaw = self
+                .late_failure(number, &subject.commit, &self.arguments::<Arguments>()?.checks.ignore)
+                .await;
         }
         let flaw = match flaw {
             Ok(Some(flaw)) => flaw,
@@ -215,7 +235,7 @@ impl Action<'_> {
             "its target had changed".to_owned()
         } else if arguments.allow_moved_base
             || *commit == subject.commit
-            || self.hosts.first_parent(&self.remote, commit).await?.as_ref() == Some(base)
+            || self.hosts.parents(&self.remote, commit).await?.first() == Some(base)
         {
             return Ok(merged(subject, commit));
         } else {
@@ -268,7 +288,7 @@ fn choose_method(
     } else if tip == base {
         return Ok(method);
     } else if arguments.allow_moved_base {
-        return Ok(if method == MergeMethod::Squash { MergeMethod::Squash } else { MergeMethod::Merge });
+        return Ok(if method == MergeMethod::FastForward { MergeMethod::Merge } else { method });
     } else {
         let fix = "start a new run, merge by hand, or set `allowMovedBase: true`";
         (

@@ -2,7 +2,7 @@
 //! and every action can be repeated. See decision 079.
 
 mod approval;
-mod checks;
+mod branch;
 mod issues;
 mod land;
 mod merge;
@@ -23,19 +23,22 @@ use orc_api::{
     },
 };
 use orc_domain::{
-    Failure, GitEvent, GitOrigin, HostKind, NOT_GRANTED, Repeat, Role, Run, RunId, Task, Trust,
+    Failure, GitEvent, GitOrigin, HostKind, NOT_GRANTED, Repeat, RepositorySettings, Role, Run, RunId, Task,
+    Trust,
 };
 use orc_internal::git_host::{GitHosts, HostError, Remote};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use super::{Repositories, RepositoryError};
-use crate::{Proposer, render::masks::RunMasks, replica::Cluster};
+use super::{Repositories, RepositoryError, host_ci::HostCi};
+use crate::{Proposer, render::masks::RunMasks, replica::Cluster, task_logs::TaskLogs};
 pub(super) use land::{commands::is_left_to_agent, reviewers::is_merge_of_queue};
 pub use pull_request::BuiltCommit;
 pub(super) use review::{has_review, trigger_marker};
 
+/// The output of `repo.land` whose files travel beside the output.
+const LOGS: &str = "logs";
 const HOST_REFUSED: &str = "HOST_REFUSED";
 const UNTRUSTED: &str =
     "only a trusted run may write to the repository: move the step to a run of the default branch";
@@ -47,10 +50,12 @@ const TEXT_BYTES_MAX: usize = 60_000;
 struct Action<'a> {
     cluster: &'a Cluster,
     proposer: &'a Proposer,
+    logs: &'a Arc<TaskLogs>,
     hosts: &'a dyn GitHosts,
     remote: Remote,
     task: &'a Task,
     git: &'a GitOrigin,
+    settings: &'a RepositorySettings,
     default_branch: &'a str,
     /// The run of the task, and then the runs around it.
     runs: &'a [Arc<Run>],
@@ -90,6 +95,7 @@ impl Repositories {
         task: &Task,
         report: WorkerReport,
         proposer: &Proposer,
+        logs: &Arc<TaskLogs>,
     ) -> Result<RepoActionResult, RepositoryError> {
         let own = task.id.step().and_then(|(run, _)| self.cluster.run(&run));
         let runs: Vec<Arc<Run>> =
@@ -117,6 +123,8 @@ impl Repositories {
                     Action {
                         cluster,
                         proposer,
+                        logs,
+                        settings: &repository.settings,
                         hosts,
                         remote,
                         task,
@@ -143,6 +151,9 @@ impl Repositories {
             Ok(output) => (output, None),
             Err(Failed { error, output }) => (output, Some(error)),
         };
+        if let Some(logs) = result.output.get_mut(LOGS) {
+            result.logs = serde_json::from_value(logs.take()).unwrap_or_default();
+        }
         Ok(result)
     }
 
@@ -207,6 +218,10 @@ impl Action<'_> {
         }
     }
 
+    fn ci(&self) -> HostCi<'_> {
+        HostCi { hosts: self.hosts, remote: &self.remote }
+    }
+
     fn own_issue(&self) -> Option<u64> {
         if let GitEvent::Issue(number) = self.git.event { Some(number) } else { None }
     }
@@ -250,6 +265,14 @@ impl Failed {
     }
 }
 
+/// Git shows a new commit before the host's API has it.
+fn unless_lagging(error: HostError) -> Failed {
+    match error {
+        HostError::NotFound(message) => Failed::new(HOST_UNAVAILABLE, message),
+        other => other.into(),
+    }
+}
+
 impl From<HostError> for Failed {
     fn from(error: HostError) -> Failed {
         // A rejected token may be in the middle of a rotation.
@@ -277,6 +300,8 @@ mod tests {
         assert!(is_read_by::<review::Arguments>(REVIEW));
         assert!(is_read_by::<merge::Arguments>(MERGE));
         let (_, method) = BuiltIn::named(MERGE).unwrap().arguments[1];
-        assert!(matches!(method, Kind::Choice(words) if names_of::<MergeMethod>() == words));
+        let Kind::Choice(words) = method else { panic!("`method` is a choice") };
+        assert_eq!(words, MergeMethod::ALL.map(MergeMethod::name));
+        assert!(names_of::<MergeMethod>().iter().all(|name| words.contains(name)));
     }
 }

@@ -1,14 +1,12 @@
 //! `repo.pull_request`: pushes a worker's commit to the run's own branch, and opens or updates its pull request.
 
-use orc_domain::{GitOrigin, Role, RunId};
 use orc_internal::git_host::{Draft, Push};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::{Action, Failed, fingerprint, marked, marker};
+use super::{Action, Failed, marked, marker};
 use crate::repositories::reference;
 
-const NAME_BYTES_MAX: usize = 60;
 pub(super) const TITLE_CHARS_MAX: usize = 200;
 
 pub struct BuiltCommit {
@@ -34,7 +32,7 @@ impl Action<'_> {
             let author = self.hosts.author(&self.remote).await?;
             return Ok(json!({"author": author}));
         };
-        let (mut change, branch, base) = (Value::from(change), self.branch(branch)?, self.target()?);
+        let (mut change, branch, base) = (Value::from(change), self.branch(branch).await?, self.target()?);
         self.check_change_base(change["base"].as_str().unwrap_or_default(), base).await?;
         let title: String =
             title.trim().lines().next().unwrap_or_default().chars().take(TITLE_CHARS_MAX).collect();
@@ -88,19 +86,6 @@ impl Action<'_> {
         )))
     }
 
-    /// Rounds and retries share a branch. Other runs and the items of a `foreach` do not.
-    pub(super) fn branch(&self, name: Option<String>) -> Result<String, Failed> {
-        let name = name.or(self.own_issue().map(|number| format!("issue-{number}")));
-        let name = name.as_deref().unwrap_or("change");
-        let is_legal = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
-        if !is_legal || !(1..=NAME_BYTES_MAX).contains(&name.len()) {
-            return Err(Failed::invalid(format!(
-                "`branch` has 1 to {NAME_BYTES_MAX} letters, digits, `-` and `_`"
-            )));
-        }
-        Ok(format!("{}{name}-{}", GitOrigin::AGENT_BRANCHES, branch_digits(self.original, &self.roles)))
-    }
-
     /// A new round replaces the branch's commit, which must not discard the work of a person.
     async fn check_own(&self, branch: &str, head: &str, number: Option<u64>) -> Result<(), Failed> {
         let Some(number) = number else {
@@ -117,10 +102,4 @@ impl Action<'_> {
         );
         Err(Failed::new("HEAD_MOVED", message))
     }
-}
-
-/// The end of the name of a step's branch.
-pub(super) fn branch_digits(original: RunId, roles: &[Role]) -> String {
-    let items: Vec<&Role> = roles.iter().filter(|role| matches!(role, Role::Item { .. })).collect();
-    fingerprint(original, &json!(items).to_string())
 }

@@ -5,15 +5,18 @@ use std::{
     sync::Arc,
 };
 
-use orc_api::repo_actions::{HOST_UNAVAILABLE, MERGE_REFUSED};
+use orc_api::repo_actions::MERGE_REFUSED;
 use orc_domain::{RuleChange, Text};
 use orc_internal::git_host::{
     CommitStatus, HostError, Proposal, Review, ReviewVerdict, SentState, StatusPlace,
 };
 use orc_workflow::definition::repository::Git;
 
-use super::{Action, Failed, approval::Subject, checks::Checks, merge::head_moved};
-use crate::repositories::intake::files::{Source, WorkflowFile};
+use super::{Action, Failed, approval::Subject, merge::head_moved, unless_lagging};
+use crate::repositories::{
+    host_ci::checks::{Checks, is_among},
+    intake::files::{Source, WorkflowFile},
+};
 
 /// An error names at most this many statuses.
 const NAMES_MAX: usize = 5;
@@ -21,18 +24,19 @@ const NAMES_MAX: usize = 5;
 const VETOES_MAX: usize = 50;
 
 impl Action<'_> {
-    /// `tip` is the head of the target branch.
+    /// `tip` is the head of the target branch. Returns whether a check among `ignored` is not green.
     pub(super) async fn check_ready(
         &self,
         subject: &Subject,
         proposal: &Proposal,
         tip: &str,
-    ) -> Result<(), Failed> {
+        ignored: &[String],
+    ) -> Result<bool, Failed> {
         let Subject { base, commit, number } = subject;
-        let checks = self.check_verdicts(subject, proposal).await?;
+        let checks = self.check_verdicts(subject, proposal, ignored).await?;
         // The host refuses this merge anyway, and the files cost several calls.
-        if proposal.obstacle.is_some() {
-            return Ok(());
+        if proposal.obstacle.is_some() && !checks.has_waiver {
+            return Ok(false);
         }
         let mut files = self.files_that_test(proposal, tip).await?;
         // The pull request may be older than a file of the tip, which then sets no status.
@@ -43,31 +47,39 @@ impl Action<'_> {
         for path in files {
             let (sha, file) = (commit.clone(), path.to_string());
             let name = StatusPlace { sha, file, reference: None, pull_request: Some(*number) }.context();
-            if checks.statuses.iter().all(|status| status.name != name) {
+            if checks.statuses.iter().all(|status| status.name != name) && !is_among(ignored, &name) {
                 return Err(self.untested(*number, &format!("`{name}`")));
             }
         }
-        // The host reads the workflows of the base or of the tip, and `repo.merge` has no waiver.
+        // The host reads the workflows of the base or of the tip.
         let mut awaited: Option<Vec<String>> = None;
         for sha in BTreeSet::from([base.as_str(), tip]) {
-            let absent = checks.read_absent((self.hosts, &self.remote), sha, &proposal.request).await?;
+            let absent = self.ci().absent(&checks, sha, &proposal.request).await.map_err(unless_lagging)?;
             let files = absent
                 .into_iter()
-                .filter(|workflow| checks.awaits(workflow, &[]))
+                .filter(|workflow| checks.awaits(workflow, &[]) && !is_among(ignored, &workflow.file))
                 .map(|workflow| workflow.file);
             awaited =
                 Some(files.filter(|file| awaited.as_ref().is_none_or(|all| all.contains(file))).collect());
+            if awaited.as_ref().is_some_and(Vec::is_empty) {
+                break;
+            }
         }
         if let Some(file) = awaited.iter().flatten().next() {
             return Err(self.untested(*number, &format!("`{file}`")));
         }
         // The files have taken several calls, and no host compares verdicts in its merge call.
-        self.check_verdicts(subject, proposal).await.map(drop)
+        Ok(self.check_verdicts(subject, proposal, ignored).await?.has_waiver)
     }
 
-    async fn check_verdicts(&self, subject: &Subject, proposal: &Proposal) -> Result<Checks, Failed> {
+    async fn check_verdicts(
+        &self,
+        subject: &Subject,
+        proposal: &Proposal,
+        ignored: &[String],
+    ) -> Result<Checks, Failed> {
         let Subject { commit, number, .. } = subject;
-        let checks = Checks::read((self.hosts, &self.remote), commit, Some(*number), &[]).await?;
+        let checks = self.ci().checks(commit, Some(*number), ignored).await?;
         if let Some(names) = names_in(&checks.statuses, &[SentState::Red, SentState::Cancelled]) {
             let fix = "once that is green, retry the run";
             return Err(Failed::new("STATUS_FAILED", format!("#{number} has not passed {names}: {fix}")));
@@ -125,7 +137,7 @@ impl Action<'_> {
         head: &str,
         ignored: &[String],
     ) -> Result<Option<String>, Failed> {
-        let mut statuses = match Checks::read((self.hosts, &self.remote), head, Some(number), ignored).await {
+        let mut statuses = match self.ci().checks(head, Some(number), ignored).await {
             Err(HostError::Invalid(_) | HostError::NotFound(_)) => Vec::new(),
             checks => checks?.statuses,
         };
@@ -162,11 +174,7 @@ impl Action<'_> {
 
     pub(super) async fn files_at(&self, sha: &str) -> Result<Arc<[WorkflowFile]>, Failed> {
         let source = Source { cluster: self.cluster, hosts: self.hosts, remote: &self.remote };
-        source.read(sha).await.map_err(|error| match error {
-            // Git shows a new commit before the host's API has it.
-            HostError::NotFound(message) => Failed::new(HOST_UNAVAILABLE, message),
-            other => other.into(),
-        })
+        source.read(sha).await.map_err(unless_lagging)
     }
 
     pub(super) fn pending(&self, number: u64, cause: &str) -> Failed {

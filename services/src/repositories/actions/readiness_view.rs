@@ -14,7 +14,7 @@ use super::{
     approval::{Subject, subject_of},
     readiness::in_force,
 };
-use crate::repositories::{Repositories, RepositoryError};
+use crate::repositories::{Repositories, RepositoryError, host_ci::HostCi};
 
 /// The approval is shown after this time, whatever the host does.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -60,10 +60,10 @@ impl Repositories {
         view: &mut ChangeReadiness,
     ) -> Result<bool, RepositoryError> {
         let (hosts, remote) = (&**self.hosts()?, self.polling_remote(repository).await?);
-        let statuses =
-            super::checks::Checks::read((hosts, &remote), &subject.commit, Some(subject.number), &[])
-                .await?
-                .statuses;
+        let statuses = HostCi { hosts, remote: &remote }
+            .checks(&subject.commit, Some(subject.number), &[])
+            .await?
+            .statuses;
         view.statuses = worst_first(&statuses);
         let reviews = hosts.reviews(&remote, subject.number).await?;
         let mut verdicts = in_force(&reviews, ReviewVerdict::ChangesRequested);

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use orc_api::repo_actions::{LAND, PULL_REQUEST};
 use orc_domain::{Definition, GitEvent, GitOrigin, Repository, Rights, StepDef, StepKind, Text, Trust};
-use orc_internal::json_text;
+use orc_internal::{git_host::MergeMethod, json_text};
 use orc_workflow::definition::{Compiler, repository::Git};
 use serde_json::Value;
 
@@ -21,6 +21,7 @@ pub(super) struct Files {
     pub(super) actions: BTreeSet<Text>,
     /// Whether a file tests the pull requests for the default branch.
     pub(super) has_tests: bool,
+    pub(super) opens_pull_requests: bool,
     /// The files that test an agent's commit, in the form that they have there. Empty if no file opens a pull request.
     pub(super) tests: Vec<WorkflowFile>,
 }
@@ -37,21 +38,22 @@ impl Files {
         });
         let tests = all.iter().filter(|file| opens_pull_requests && file.has_trigger(&change));
         let tests = tests.map(|file| file.in_sandbox(compiler)).collect();
-        Files { branch, all, actions, has_tests, tests }
+        Files { branch, all, actions, has_tests, opens_pull_requests, tests }
     }
 
     pub(super) fn lands(&self) -> bool {
         self.actions.contains(LAND)
     }
 
-    /// Whether the `method` of a landing rules out a fast-forward.
-    pub(super) fn declines_fast_forward(&self) -> bool {
-        valid(&self.all).flat_map(|(_, definition, _)| definition.all_steps()).any(|step| {
-            let StepKind::Task { action, config, .. } = &step.kind else { return false };
-            &**action == LAND
-                && json_text::parse_stored::<Value>(config.as_str())
-                    .is_ok_and(|with| with["method"] == "merge" || with["method"] == "squash")
-        })
+    /// The `method` of each landing. `None` leaves the choice to the host's settings.
+    pub(super) fn methods(&self) -> Vec<Option<MergeMethod>> {
+        let method = |step: &StepDef| {
+            let StepKind::Task { action, config, .. } = &step.kind else { return None };
+            let with =
+                json_text::parse_stored::<Value>(config.as_str()).ok().filter(|_| &**action == LAND)?;
+            Some(MergeMethod::ALL.into_iter().find(|method| with["method"] == method.name()))
+        };
+        valid(&self.all).flat_map(|(_, definition, _)| definition.all_steps()).filter_map(method).collect()
     }
 
     pub(super) fn proposes(&self) -> bool {

@@ -8,7 +8,7 @@ use super::{files::Files, findings::Findings};
 use crate::repositories::{
     Repositories, RepositoryError,
     connect::{hook_advice, hook_id},
-    login_of, up_to_date_advice,
+    login_of,
 };
 
 /// Each label costs calls to the host.
@@ -21,65 +21,6 @@ pub(super) struct Host<'a> {
 }
 
 impl Host<'_> {
-    /// `sha` is the head of the default branch. Its statuses show whether another CI system is at work.
-    pub(super) async fn check_tests(&self, sha: &str, findings: &mut Findings) {
-        if self.files.proposes() && self.files.has_tests {
-            findings.pass("tests", "a file with `pullRequest` tests each commit before it is merged");
-        } else if self.files.lands() && self.remote.kind != HostKind::Git {
-            let statuses = self.hosts.commit_statuses(self.remote, sha, None).await.unwrap_or_default();
-            let fix =
-                "add a file with the trigger `pullRequest`, such as the .orc/ci.yaml of `orc init --agent`";
-            if statuses.iter().all(|status| status.name.starts_with("orc/")) {
-                findings.fail(
-                    "tests",
-                    "no file tests pull requests, and a commit without a status never lands",
-                    fix,
-                );
-            } else {
-                findings.warn(
-                    "tests",
-                    "no file tests pull requests, so another CI system must test each commit",
-                    fix,
-                );
-            }
-        }
-    }
-
-    /// A landing must see all results of the host's own CI.
-    pub(super) async fn check_results(&self, sha: &str, findings: &mut Findings) {
-        let has_workflows =
-            async || self.hosts.active_workflows(self.remote).await.is_ok_and(|all| !all.is_empty());
-        let fix = match self.remote.kind {
-            _ if !self.files.lands() => return,
-            HostKind::GitHub => {
-                "use an app that may read Checks and Actions, or a token with the scope `repo`"
-            }
-            HostKind::Gitea if has_workflows().await => {
-                "use Gitea 1.25 and the token of an owner, or require the status of each workflow on the default branch"
-            }
-            HostKind::Gitea | HostKind::GitLab | HostKind::Git => return,
-        };
-        match (
-            self.hosts.hides_checks(self.remote, sha).await,
-            self.hosts.workflow_runs(self.remote, sha).await,
-        ) {
-            (Err(error), _) | (_, Err(error)) => findings.refused("checks", &error),
-            (Ok(true), _) => {
-                let message = "the token cannot read check runs, so the agent may not hear of a red one, and no pull \
-                    request enters the host's merge queue";
-                findings.warn("checks", message, fix);
-            }
-            (Ok(false), Ok(None)) => {
-                let message = "the token cannot read the runs of workflows, so a landing does not wait for one that \
-                    has not begun";
-                findings.warn("checks", message, fix);
-            }
-            (Ok(false), Ok(Some(_))) => {
-                findings.pass("checks", "the token may read checks and the runs of workflows")
-            }
-        }
-    }
-
     pub(super) async fn check_token(&self, findings: &mut Findings) {
         let (hosts, remote, actions) = (self.hosts, self.remote, &self.files.actions);
         let writes_code = self.files.proposes() || actions.contains(MERGE);
@@ -142,36 +83,6 @@ impl Host<'_> {
             findings.warn("account", message, fix);
         } else {
             findings.pass("account", format!("orc acts as {login}, whose reviews and comments do not count"));
-        }
-    }
-
-    pub(super) async fn check_merges(&self, findings: &mut Findings) {
-        if !self.files.lands() || self.remote.kind == HostKind::Git {
-            return;
-        }
-        let (branch, fix) = (&self.files.branch, up_to_date_advice(self.remote.kind));
-        let rules = match self.hosts.merge_rules(self.remote, branch).await {
-            Ok(rules) => rules,
-            Err(error) => return findings.refused("merge", &error),
-        };
-        let (fast_forwards, cause) = match rules.allows_fast_forward {
-            _ if self.files.declines_fast_forward() => (Some(false), "`method` rules out"),
-            None => (None, "the host may refuse"),
-            known => (known, "the host refuses"),
-        };
-        let risk = format!("{cause} a fast-forward, and another merge could take in a push to {branch}");
-        match (fast_forwards, rules.requires_up_to_date) {
-            (Some(true), _) => findings.pass("merge", "a fast-forward lands only the tested tree"),
-            (_, Some(true)) => {
-                findings.pass("merge", format!("a pull request must be up to date with {branch}"))
-            }
-            (Some(false), Some(false)) => findings.fail("merge", format!("{risk}, so nothing lands"), fix),
-            (None, Some(false)) => findings.warn("merge", format!("{risk}, so a landing may wait"), fix),
-            (_, None) => findings.warn(
-                "merge",
-                format!("{risk}, unless a rule that the token cannot read prevents it"),
-                fix,
-            ),
         }
     }
 

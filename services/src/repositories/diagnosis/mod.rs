@@ -4,6 +4,7 @@ mod files;
 mod findings;
 mod host;
 mod keys;
+mod landing;
 mod workers;
 
 use std::sync::Arc;
@@ -75,6 +76,8 @@ impl Repositories {
         host.check_results(&sha, findings).await;
         host.check_token(findings).await;
         host.check_merges(findings).await;
+        host.check_rules(findings).await;
+        host.check_secrets(&repository.settings, &sha, findings).await;
         host.check_labels(creates_labels, findings).await;
         self.check_hook(repository, &host, findings).await;
 

@@ -22,6 +22,7 @@ use crate::repositories::{
     actions::is_left_to_agent,
     comment_text::{COMMAND, COMMIT_DIGITS_MIN, is_written_by_orc, prose_lines},
     deliveries::generated,
+    host_ci::HostCi,
     is_of_agent, login_of, reference,
 };
 
@@ -180,7 +181,14 @@ impl Turn<'_> {
         let is_for_agent = call.command.split_whitespace().next() == Some(COMMAND) && is_of_agent(&request);
         if is_for_agent {
             let proposal = self.hosts.proposal(&self.remote, request.number).await?;
-            if is_left_to_agent(&self.service.cluster, self.repository.id, &proposal).await? {
+            if is_left_to_agent(
+                &self.service.cluster,
+                HostCi { hosts: self.hosts, remote: &self.remote },
+                self.repository.id,
+                &proposal,
+            )
+            .await?
+            {
                 return Ok(Verdict::Ignore("the landing of this pull request answers `/orc`"));
             }
         }

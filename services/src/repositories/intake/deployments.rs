@@ -1,7 +1,7 @@
 //! Compares the commit of a deployment with its ref and with the environment's commit, just before the deployment
 //! begins. Also lets later commits pass a run that no worker can take.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use orc_domain::{
     DeliveryVia, Environment, GitOrigin, IntakeCommand, Lineage, RuleChange, Run, RunId, State, Text,
@@ -11,10 +11,14 @@ use orc_internal::git_host::HostError;
 
 use super::{
     compare::delivery_of,
+    host_workflows::Gate,
     refs::{LAG_MAX, just_delivered},
     turn::{Progress, Turn},
 };
 use crate::repositories::{RepositoryError, reference};
+
+/// How often the host is asked about the workflows for which a deployment waits.
+const GATE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A run that needs a command of the leader.
 struct Waiting {
@@ -22,6 +26,8 @@ struct Waiting {
     git: Arc<GitOrigin>,
     /// `None` for a run that blocks its queue.
     environment: Option<Environment>,
+    /// When the run was created. `None` once its deployment has started.
+    unstarted_since: Option<Timestamp>,
 }
 
 pub(super) fn waiting(state: &State, now: Timestamp) -> impl Iterator<Item = (&Run, &Arc<GitOrigin>)> {
@@ -37,18 +43,38 @@ impl Turn<'_> {
             own.map(|(run, git)| {
                 let group = run.group.as_ref().filter(|_| run.awaits_lineage);
                 let environment = group.and_then(|group| state.environment(&git.repo, &group.name)).cloned();
-                Waiting { run: run.id, git: git.clone(), environment }
+                Waiting {
+                    run: run.id,
+                    git: git.clone(),
+                    environment,
+                    unstarted_since: run.started_at.is_none().then_some(run.created_at),
+                }
             })
             .collect()
         };
         let mut progress = Progress::Done;
-        for Waiting { run, git, environment } in self.service.cluster.inspect(read).await? {
+        self.pace.gated_at.retain(|_, at| now < *at + GATE_INTERVAL);
+        for Waiting { run, git, environment, unstarted_since } in self.service.cluster.inspect(read).await? {
             let Some(environment) = environment else {
                 self.send(IntakeCommand::LeaveQueue { run }).await?;
                 progress = Progress::Waits;
                 continue;
             };
-            let Some(lineage) = self.lineage(&git, &environment).await? else {
+            let gate = match unstarted_since.filter(|_| !environment.after.is_empty()) {
+                Some(_) if self.pace.gated_at.contains_key(&run) => Gate::Waits,
+                Some(since) => {
+                    self.pace.gated_at.insert(run, now);
+                    self.gate(&git, &environment.after, since).await?
+                }
+                None => Gate::Open,
+            };
+            // The order is checked after the wait, so a slow old commit cannot deploy over a new one.
+            let lineage = match gate {
+                Gate::Open => self.lineage(&git, &environment).await?,
+                Gate::Waits => None,
+                Gate::Closed(lineage) => Some(lineage),
+            };
+            let Some(lineage) = lineage else {
                 progress = Progress::Waits;
                 continue;
             };

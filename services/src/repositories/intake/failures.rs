@@ -12,6 +12,7 @@ use orc_raft::{
     error::ReadError,
     store::{Group, Order, Query},
 };
+use orc_workflow::definition::repository::is_host_workflow_path;
 use serde_json::{Value, json};
 
 use super::{
@@ -26,13 +27,16 @@ use crate::{
 };
 
 impl Turn<'_> {
-    pub(super) async fn find_failures(&mut self, sha: &Text) -> Result<(), RepositoryError> {
+    pub(super) async fn find_failures(&mut self, sha: &Text, asks_host: bool) -> Result<(), RepositoryError> {
+        let mut of_host = Vec::new();
         for file in self.pace.interests.files.clone() {
             let name = reference::of_failure(&file);
             if self.is_pending(&name) || self.head(&name).await?.is_some_and(|head| head.sha == *sha) {
                 continue;
             }
-            if let Some(run) = self.last_run(file, sha.clone()).await?.filter(|run| is_broken(run)) {
+            if is_host_workflow_path(&file) {
+                of_host.extend(asks_host.then_some(file));
+            } else if let Some(run) = self.last_run(file, sha.clone()).await?.filter(|run| is_broken(run)) {
                 // While the host refuses the token, each new delivery would fail at once.
                 self.hosts.commit(&self.remote, sha).await?;
                 self.workflow_files(sha).await?;
@@ -41,7 +45,7 @@ impl Turn<'_> {
                 self.send(IntakeCommand::Receive(Box::new(pending))).await?;
             }
         }
-        Ok(())
+        self.find_host_failures(sha, &of_host).await
     }
 
     async fn last_run(&self, file: String, sha: Text) -> Result<Option<Arc<Run>>, ReadError> {

@@ -8,6 +8,7 @@ mod deployments;
 pub(super) mod failures;
 pub(super) mod files;
 mod forks;
+mod host_workflows;
 mod issue_text;
 mod issues;
 mod merges;

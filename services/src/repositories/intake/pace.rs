@@ -1,6 +1,9 @@
 //! When the leader asks a host again. A new leader starts without this memory, so it compares every repository.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use orc_domain::{RunId, Timestamp};
 use orc_internal::{
@@ -43,6 +46,8 @@ pub(super) struct Pace {
     /// An outage or a late delivery suggests that deliveries were lost.
     pub(super) is_in_doubt: bool,
     pub(super) interests: Interests,
+    /// When the host was last asked about the workflows for which a deployment waits.
+    pub(super) gated_at: BTreeMap<RunId, Timestamp>,
     /// The leader's count of failed runs when the last turn began.
     pub(super) failure_count: u64,
     health: Health,

@@ -41,7 +41,7 @@ impl Turn<'_> {
     pub(super) async fn find_causes(&mut self, asks_host: bool) -> Result<(), RepositoryError> {
         let Some(sha) = self.default_sha.clone() else { return Ok(()) };
         self.read_interests().await?;
-        self.find_failures(&sha).await?;
+        self.find_failures(&sha, asks_host).await?;
         if asks_host {
             self.find_issues().await?;
             self.find_commands().await?;

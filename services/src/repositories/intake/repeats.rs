@@ -50,7 +50,7 @@ impl Turn<'_> {
             RefChange::Due { occurrence, .. } => {
                 Some(self.service.precedes_restore(orc_api::Timestamp(occurrence.instant.0)))
             }
-            RefChange::Failed(_) => {
+            RefChange::Failed(_) | RefChange::FailedOnHost => {
                 let branch = reference::of_branch(&self.repository.settings.default_branch);
                 Some(self.may_precede_restore(pending, &branch, git))
             }

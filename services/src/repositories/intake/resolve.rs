@@ -62,6 +62,9 @@ impl Turn<'_> {
             }
             (RefChange::Issue(number), _) => self.resolve_issue(pending, *number).await,
             (RefChange::Failed(run), _) => self.resolve_failure(*run).await,
+            (RefChange::FailedOnHost, _) => {
+                self.resolve_host_failure(&reference, pending.delivery.sha.clone()).await
+            }
             (RefChange::Unreviewed(number), _) => self.resolve_review(pending, *number).await,
             (RefChange::Commented(number), _) => self.resolve_command(*number).await,
             (_, Some(number)) => self.resolve_pull_request(pending, number, head).await,

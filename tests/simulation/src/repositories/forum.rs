@@ -29,7 +29,8 @@ const FIRST_PULL: u64 = 101;
 
 #[derive(Default)]
 pub struct Forum {
-    /// The methods that the host allows. Only a history with landings has any.
+    /// The methods that the host allows. Only a history with landings has any. On GitHub, a fast-forward stands for an
+    /// unprotected branch, which accepts a push with any history.
     pub methods: Vec<MergeMethod>,
     pub issues: BTreeMap<u64, Issue>,
     /// The descriptions of the pull requests that the cluster has opened.
@@ -76,14 +77,14 @@ fn wall_clock() -> Timestamp {
 
 impl Repository {
     /// A writer opens the issue with its label.
-    pub fn open_issue(&mut self, number: u64) {
+    pub fn open_issue(&mut self, number: u64, label: &str) {
         let issue = Issue {
             number,
             title: format!("Issue {number}"),
             body: "Resolve it.".to_owned(),
             author: WRITERS[0].to_owned(),
             url: String::new(),
-            labels: vec![LABEL.to_owned()],
+            labels: vec![label.to_owned()],
             open: true,
             confidential: false,
             changed_at: wall_clock(),
@@ -165,9 +166,11 @@ impl Repository {
 
     /// Gitea requires a current branch where it allows no fast-forward. GitHub never does, and hides that.
     pub fn merge_rules(&self) -> MergeRules {
-        let allows_fast_forward =
-            self.is_gitea().then(|| self.forum.methods.contains(&MergeMethod::FastForward));
-        MergeRules { allows_fast_forward, requires_up_to_date: allows_fast_forward.map(|allows| !allows) }
+        let [has_fast_forward, allows_merge, allows_squash, allows_rebase] =
+            MergeMethod::ALL.map(|method| Some(self.forum.methods.contains(&method)));
+        let allows_fast_forward = has_fast_forward.filter(|_| self.is_gitea());
+        let requires_up_to_date = allows_fast_forward.map(|allows| !allows);
+        MergeRules { allows_fast_forward, allows_merge, allows_squash, allows_rebase, requires_up_to_date }
     }
 
     /// No rule of the host asks for statuses or reviews. `parent` is the tip that the node expects.
@@ -194,7 +197,7 @@ impl Repository {
             let Some(changes) = self.commits.merge(tip, head) else {
                 return MergeResult::Refused("the pull request has a conflict".to_owned());
             };
-            let parents = if method == MergeMethod::Squash { vec![tip] } else { vec![tip, head] };
+            let parents = if method == MergeMethod::Merge { vec![tip, head] } else { vec![tip] };
             self.commits.add(parents, &changes, "Merge")
         };
         self.forum.landings.push(Landing { at: elapsed(), number, method, head, tip, result });
@@ -207,7 +210,9 @@ impl Repository {
         if !is_push {
             self.end_lag();
         }
-        if let Some(issue) = self.named_issue(number).filter(|_| is_head) {
+        let first_line = self.forum.descriptions.get(&number).and_then(|text| text.lines().next());
+        let closed = first_line.and_then(|line| line.strip_prefix("Closes #")?.parse().ok());
+        if let Some(issue) = closed.filter(|_| is_head) {
             self.close_issue(issue);
         }
         MergeResult::Merged
@@ -218,9 +223,18 @@ impl Repository {
         Some(self.states.iter().rfind(|state| state.since <= at)?.pulls.get(&number)?.head)
     }
 
-    /// The issue that a description names after `Closes`.
+    /// The issue that the branch of an agent's pull request names.
     pub fn named_issue(&self, number: u64) -> Option<u64> {
-        self.forum.descriptions.get(&number)?.lines().next()?.strip_prefix("Closes #")?.parse().ok()
+        self.now()
+            .pulls
+            .get(&number)?
+            .source
+            .split_once("orc-agent/issue-")?
+            .1
+            .split('-')
+            .next()?
+            .parse()
+            .ok()
     }
 
     /// The commit of `main` that has merged a pull request.

@@ -21,7 +21,7 @@ use tokio::time::sleep;
 
 use super::{
     files::File,
-    forum::{BOT, COMMANDS, ISSUES, LABEL, STRANGER, WRITERS, number_of, shown},
+    forum::{BOT, COMMANDS, ISSUES, STRANGER, WRITERS, number_of, shown},
     git::{BRANCHES, FORKED, Id, MAIN, SKIP_MARK, of_sha, sha},
     lagging::Read,
     landings::WORKFLOW,
@@ -115,6 +115,7 @@ impl Repository {
 
     fn pull_request(&self, number: u64, pull: &Pull) -> PullRequest {
         PullRequest {
+            source_id: None,
             number,
             sha: sha(self.history, pull.head),
             branch: pull.source.trim_start_matches(BRANCHES).trim_start_matches(FORKED).to_owned(),
@@ -234,6 +235,7 @@ impl GitHosts for Host {
                 token: token.to_owned(),
                 app_id: None,
                 is_polling: false,
+                agent_fork: None,
             })
         })
     }
@@ -457,7 +459,7 @@ impl GitHosts for Host {
             let open = request.repository.forum.issues.get(&number).filter(|issue| issue.open);
             Ok(Vec::from_iter(open.map(|issue| Labeling {
                 id: number,
-                label: LABEL.to_owned(),
+                label: issue.labels[0].clone(),
                 sender: issue.author.clone(),
                 at: issue.changed_at,
             })))
@@ -561,6 +563,7 @@ impl GitHosts for Host {
                 is_open: pull.is_open,
                 merged_as: merged_as.map(|id| sha(repository.history, id)),
                 obstacle: None,
+                may_conflict: pull.is_open && repository.commits.merge(state.refs[MAIN], pull.head).is_none(),
             })
         })
     }
@@ -577,14 +580,14 @@ impl GitHosts for Host {
             let tests = request.repository.status(commit, File::Ci.path(), true);
             let tests =
                 tests.map(|status| CommitStatus::new("orc/ci.yaml (pull request)", sent_state(status)));
-            Ok(tests.into_iter().chain(request.repository.lint_status(commit)).collect())
+            Ok(tests.into_iter().chain(request.repository.lint_statuses(commit)).collect())
         })
     }
 
     fn workflow_runs<'a>(&'a self, remote: &'a Remote, sha: &'a str) -> Answer<'a, Option<Vec<WorkflowRun>>> {
         self.answer(remote, move |request| {
-            let run = request.find(sha).ok().and_then(|commit| request.repository.lint_run(commit));
-            Ok(request.repository.has_workflows().then(|| Vec::from_iter(run)))
+            let runs = request.find(sha).map(|commit| request.repository.lint_runs(commit));
+            Ok(request.repository.has_workflows().then(|| runs.unwrap_or_default()))
         })
     }
 
@@ -607,10 +610,10 @@ impl GitHosts for Host {
         self.answer(remote, |request| Ok(request.repository.merge_rules()))
     }
 
-    fn first_parent<'a>(&'a self, remote: &'a Remote, commit: &'a str) -> Answer<'a, Option<String>> {
+    fn parents<'a>(&'a self, remote: &'a Remote, commit: &'a str) -> Answer<'a, Vec<String>> {
         self.answer(remote, move |request| {
             let parents = &request.repository.commits.0[request.find(commit)?].parents;
-            Ok(parents.first().map(|id| sha(request.repository.history, *id)))
+            Ok(parents.iter().map(|id| sha(request.repository.history, *id)).collect())
         })
     }
 

@@ -48,18 +48,22 @@ export function Verdict({ verdict }: { verdict?: View | null }) {
     );
   }
   const { status, files } = verdict;
-  const cause = files.find((file) => file.runId && file.status === status);
-  return (
-    <Result status={status} label={status === 'none' ? 'Unknown' : words(status)} runId={cause?.runId} />
-  );
+  const cause = files.find((file) => (file.runId || file.url) && file.status === status);
+  const label = status === 'none' ? 'Unknown' : words(status);
+  return <Result status={status} label={label} runId={cause?.runId} url={cause?.url} />;
 }
 
 function Files({ verdict: { files, reason, testedSha } }: { verdict: View }) {
   return (
     <span class="row">
-      {files.map(({ file, runId, status }) => (
-        <Result key={file} status={status} label={`${fileName(file)} ${status}`} runId={runId} />
+      {files.map(({ file, runId, status, url }) => (
+        <Result key={file} status={status} label={`${fileName(file)} ${status}`} runId={runId} url={url} />
       ))}
+      {files
+        .flatMap(({ failedJobs = [] }) => failedJobs)
+        .map(({ name, url }, index) => (
+          <Result key={index} status="failed" label={name} url={url} />
+        ))}
       {reason && <span class="muted">{reason}</span>}
       {testedSha && (
         <span class="muted">
@@ -70,7 +74,16 @@ function Files({ verdict: { files, reason, testedSha } }: { verdict: View }) {
   );
 }
 
-function Result({ status, label, runId }: { status: string; label: string; runId?: string | null }) {
+/** `url` is the page of a run of the host's own CI. */
+function Result(props: { status: string; label: string; runId?: string | null; url?: string | null }) {
+  const { status, label, runId, url } = props;
   const shown = <Status status={LOOKS[status] ?? status} label={label} />;
+  if (url) {
+    return (
+      <a href={url} target="_blank" rel="noreferrer">
+        {shown}
+      </a>
+    );
+  }
   return runId ? <a href={link(['runs', runId])}>{shown}</a> : shown;
 }

@@ -35,6 +35,8 @@ export function FailedTests({ tests: { failed, failures } }: { tests: Tests }) {
 }
 
 export function testCounts({ total, failed, skipped }: Tests): string {
+  // A script's output names its failed tests, but not the others.
+  if (failed > total) return `${counted(failed, 'test')} failed`;
   const verdict = failed
     ? `${count(failed)} of ${counted(total, 'test')} failed`
     : `${counted(total - skipped, 'test')} passed`;

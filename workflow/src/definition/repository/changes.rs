@@ -122,11 +122,15 @@ pub(in crate::definition) fn read(reader: &mut Reader<'_>, root: &Node, triggers
     triggers.takes_confidential_issues =
         node.get("issue").and_then(|issue| reader.boolean(issue, "confidential")).unwrap_or(false);
     triggers.failed_file = read_name(reader, node, "failure", &["file"]);
-    if triggers.failed_file.as_deref().is_some_and(|path| !super::is_workflow_path(path)) {
+    if triggers
+        .failed_file
+        .as_deref()
+        .is_some_and(|path| !super::is_workflow_path(path) && !super::is_host_workflow_path(path))
+    {
         reader.report.at(
             node.get("failure").unwrap_or(node),
             code::BAD_VALUE,
-            "`file` must be a path such as .orc/ci.yaml",
+            "`file` must be a path such as .orc/ci.yaml or .github/workflows/ci.yml",
         );
     }
     super::reviews::read(reader, root, node, triggers);

@@ -1,4 +1,7 @@
-//! Reads from the `on` of a workflow of GitHub Actions or Gitea Actions whether new commits of a pull request start it.
+//! Reads a workflow of GitHub Actions or Gitea Actions: which commits start it, and which secrets it names. No
+//! expression is evaluated.
+
+use std::collections::BTreeSet;
 
 use globset::GlobBuilder;
 use serde_json::Value;
@@ -6,6 +9,34 @@ use serde_json::Value;
 use crate::definition::{DEPTH_MAX, decode, error::Report, parse};
 
 const EVENTS: [&str; 3] = ["pull_request", "pull_request_target", "push"];
+
+/// The folders of a host's own workflows. Gitea and Forgejo prefer theirs, if it exists.
+pub const HOST_FOLDERS: [&str; 3] = [".forgejo/workflows", ".gitea/workflows", ".github/workflows"];
+/// The host creates these for each job.
+const JOB_TOKENS: [&str; 3] = ["GITHUB_TOKEN", "GITEA_TOKEN", "FORGEJO_TOKEN"];
+/// Stands for the secrets of a job that names none, but gets them all.
+const ALL_SECRETS: &str = "*";
+const NAMES_OF_HEAD: [&str; 5] = ["head.", "head_ref", "pull/", "merge_commit_sha", "pr checkout"];
+
+#[derive(Debug, Clone, Default)]
+pub struct HostFile {
+    /// `None` for an unreadable file.
+    on: Option<Value>,
+    secrets: BTreeSet<String>,
+    /// Whether a job has a script, or calls another workflow.
+    has_scripts: bool,
+    /// Whether a job may fetch the head of a pull request by name.
+    takes_head: bool,
+}
+
+/// Where the head of a pull request is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HeadSource<'a> {
+    Branch(&'a str),
+    Fork,
+    /// A fork whose pull requests get the secrets.
+    TrustedFork,
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostTriggers {
@@ -15,31 +46,100 @@ pub struct HostTriggers {
     pub recurring: Vec<&'static str>,
 }
 
-impl HostTriggers {
-    /// The pull request leads from `branch` to `target`, and has `changed` these files. An unreadable workflow counts
-    /// only once it has had a run.
-    pub fn read(bytes: &[u8], branch: &str, target: &str, changed: Option<&[String]>) -> HostTriggers {
+/// Whether a path names a YAML file directly in one of [`HOST_FOLDERS`].
+pub fn is_host_workflow_path(path: &str) -> bool {
+    path.rsplit_once('/').is_some_and(|(folder, name)| {
+        HOST_FOLDERS.contains(&folder) && [".yaml", ".yml"].iter().any(|ending| name.ends_with(ending))
+    })
+}
+
+impl HostFile {
+    pub fn read(bytes: &[u8]) -> HostFile {
         let report = &mut Report::default();
         let root = decode(bytes, report).and_then(|text| parse(&text, DEPTH_MAX, report));
-        let Some(on) = root.and_then(|root| Some(root.get("on")?.to_json())) else {
+        let Some(root) = root.map(|root| root.to_json()) else {
+            // The host may still understand it.
+            let secrets = secrets_in(&String::from_utf8_lossy(bytes));
+            return HostFile { secrets, ..HostFile::default() };
+        };
+        let mut file = HostFile { on: root.get("on").cloned(), ..HostFile::default() };
+        file.secrets = secrets_below(&root["env"]);
+        for job in root["jobs"].as_object().into_iter().flat_map(|jobs| jobs.values()) {
+            file.secrets.extend(secrets_below(job));
+            file.secrets.extend((job["secrets"] == "inherit").then(|| ALL_SECRETS.to_owned()));
+            let steps = job["steps"].as_array().map_or(&[][..], Vec::as_slice);
+            file.has_scripts |= job["uses"].is_string() || steps.iter().any(|step| step["run"].is_string());
+            let parts = [job, &root]
+                .into_iter()
+                .chain(steps)
+                .flat_map(|part| ["run", "with", "env"].map(|name| &part[name]));
+            let text: String = parts.map(Value::to_string).collect();
+            file.takes_head |=
+                job["uses"].is_string() || NAMES_OF_HEAD.iter().any(|name| text.contains(name));
+        }
+        file
+    }
+
+    /// Whether the workflow executes scripts for each commit of a pull request for `target`, or for some of them.
+    pub fn tests_pull_requests(&self, target: &str) -> bool {
+        self.has_scripts
+            && self.on.is_some()
+            && self.triggers("", target, None).recurring.contains(&"pull_request")
+    }
+
+    /// Whether the workflow executes scripts for a push to `branch`, but not for its pull request.
+    pub fn tests_only_pushes(&self, branch: &str) -> bool {
+        self.on.as_ref().is_some_and(|on| {
+            self.has_scripts
+                && filters_of(on, "pull_request").is_none()
+                && filters_of(on, "push").is_some_and(|filters| takes_push(filters, branch) != Some(false))
+        })
+    }
+
+    /// Whether each push to this branch starts the workflow.
+    pub fn is_certain_on_push(&self, branch: &str) -> bool {
+        self.on
+            .as_ref()
+            .and_then(|on| filters_of(on, "push"))
+            .is_some_and(|filters| !has_filter(filters, "paths") && takes_push(filters, branch) == Some(true))
+    }
+
+    /// The secrets that a commit on `branch` gets before a review of its pull request for `target`.
+    pub fn exposed_secrets(&self, source: HeadSource<'_>, target: &str) -> BTreeSet<String> {
+        let is_started = self.on.as_ref().is_none_or(|on| {
+            let is_for_target = |event| {
+                filters_of(on, event).is_some_and(|filters| takes(filters, "branches", target) != Some(false))
+            };
+            let is_pushed = |branch| {
+                filters_of(on, "push").is_some_and(|filters| takes_push(filters, branch) != Some(false))
+            };
+            (self.takes_head && is_for_target("pull_request_target"))
+                || (source != HeadSource::Fork && is_for_target("pull_request"))
+                || matches!(source, HeadSource::Branch(branch) if is_pushed(branch))
+        });
+        let is_hidden = self.on.is_none() && source == HeadSource::Fork;
+        self.secrets.iter().filter(|_| is_started && !is_hidden).cloned().collect()
+    }
+
+    /// The pull request leads from `branch` to `target`, and has `changed` these files. An unreadable workflow counts
+    /// only once it has had a run.
+    pub fn triggers(&self, branch: &str, target: &str, changed: Option<&[String]>) -> HostTriggers {
+        let Some(on) = &self.on else {
             return HostTriggers { is_certain: false, recurring: EVENTS.to_vec() };
         };
         let has_type =
             |filters: &Value, name| filters["types"].is_null() || texts(&filters["types"]).contains(&name);
-        let is_certain = filters_of(&on, "pull_request").is_some_and(|filters| {
+        let is_certain = filters_of(on, "pull_request").is_some_and(|filters| {
             has_type(filters, "opened")
                 && has_type(filters, "synchronize")
                 && !has_filter(filters, "paths")
                 && takes(filters, "branches", target) == Some(true)
         });
-        let recurs = |event: &&str| match filters_of(&on, event) {
+        let recurs = |event: &&str| match filters_of(on, event) {
             None => false,
             // The `paths` of a push apply only to its new commits.
             Some(filters) if *event == "push" => {
-                let is_for_tags = has_filter(filters, "tags") && !has_filter(filters, "branches");
-                !is_for_tags
-                    && !has_filter(filters, "paths")
-                    && takes(filters, "branches", branch) != Some(false)
+                !has_filter(filters, "paths") && takes_push(filters, branch) != Some(false)
             }
             Some(filters) => {
                 let may_take = |path: &String| takes(filters, "paths", path) != Some(false);
@@ -50,6 +150,47 @@ impl HostTriggers {
         };
         HostTriggers { is_certain, recurring: EVENTS.into_iter().filter(recurs).collect() }
     }
+}
+
+fn secrets_below(value: &Value) -> BTreeSet<String> {
+    match value {
+        Value::String(text) => secrets_in(text),
+        Value::Array(items) => items.iter().flat_map(secrets_below).collect(),
+        Value::Object(fields) => fields.values().flat_map(secrets_below).collect(),
+        Value::Null | Value::Bool(_) | Value::Number(_) => BTreeSet::new(),
+    }
+}
+
+/// The names in the expressions of a text. Hosts ignore their case.
+fn secrets_in(text: &str) -> BTreeSet<String> {
+    let is_of_name = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
+    let mut names = BTreeSet::new();
+    for expression in
+        text.to_ascii_uppercase().split("${{").skip(1).filter_map(|rest| rest.split("}}").next())
+    {
+        for (at, word) in expression.match_indices("SECRETS") {
+            let (before, after) = (&expression[..at], &expression[at + word.len()..]);
+            let is_part = |letter: char| is_of_name(letter) || ".-'".contains(letter);
+            if before.ends_with(is_part)
+                || after.starts_with(|letter: char| is_of_name(letter) || letter == '-')
+            {
+                continue;
+            }
+            let name = after.strip_prefix('.').or(after.strip_prefix("['"));
+            names.insert(
+                name.and_then(|name| name.split(|letter| !is_of_name(letter)).next())
+                    .unwrap_or(ALL_SECRETS)
+                    .to_owned(),
+            );
+        }
+    }
+    names.retain(|name| !JOB_TOKENS.contains(&name.as_str()));
+    names
+}
+
+fn takes_push(filters: &Value, branch: &str) -> Option<bool> {
+    let is_for_tags = has_filter(filters, "tags") && !has_filter(filters, "branches");
+    if is_for_tags { Some(false) } else { takes(filters, "branches", branch) }
 }
 
 /// `on` is the name of an event, a list of names, or a map with the filters of each event.
@@ -113,14 +254,62 @@ mod tests {
             ("on: {push: {paths: [src]}}", [false, false, false]),
             ("on: [", [false, true, true]),
         ] {
-            let read = HostTriggers::read(
-                text.as_bytes(),
+            let read = HostFile::read(text.as_bytes()).triggers(
                 "orc-agent/issue-1",
                 "main",
                 Some(&["src/a.py".to_owned()]),
             );
             let recurs = |event| read.recurring.contains(&event);
             assert_eq!([read.is_certain, recurs("pull_request"), recurs("push")], expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_secret_is_exposed_if_an_unreviewed_commit_starts_its_job() {
+        let plain = "{env: {A: '${{ secrets.upload }} ${{ secrets.GITHUB_TOKEN }} secrets.other'}}";
+        let of_head = "{steps: [{with: {ref: '${{ github.head_ref }}', a: \"${{ secrets['KEY'] }}\"}}]}";
+        for (on, job, on_branch, in_fork) in [
+            ("pull_request", plain, "UPLOAD", ""),
+            ("{push: {paths: [src]}}", plain, "UPLOAD", ""),
+            ("{push: {branches: [main]}}", plain, "", ""),
+            ("{push: {tags: ['v*']}}", plain, "", ""),
+            ("pull_request_target", plain, "", ""),
+            ("pull_request_target", of_head, "KEY", "KEY"),
+            ("push", "{uses: ./a.yml, secrets: inherit}", "*", ""),
+            ("push", "{env: {A: '${{ toJSON(secrets) }}'}}", "*", ""),
+            ("push", "{env: {A: '${{ steps.secrets.outputs.a }} ${{ inputs.has_secrets }}'}}", "", ""),
+            ("push", "{environment: live, env: {A: '${{ secrets.KEY }}'}}", "KEY", ""),
+            ("pull_request_target", "{uses: ./a.yml, secrets: inherit}", "*", "*"),
+            (
+                "pull_request_target",
+                "{steps: [{run: gh pr checkout 1, env: {A: '${{ secrets.KEY }}'}}]}",
+                "KEY",
+                "KEY",
+            ),
+            ("[", plain, "UPLOAD", ""),
+        ] {
+            let file = HostFile::read(format!("on: {on}\njobs: {{test: {job}}}").as_bytes());
+            let exposed = |source| Vec::from_iter(file.exposed_secrets(source, "main")).join(" ");
+            assert_eq!(
+                [HeadSource::Branch("orc-agent/a"), HeadSource::Fork].map(exposed),
+                [on_branch, in_fork],
+                "{on} {job}"
+            );
+        }
+        let file = HostFile::read(format!("on: pull_request\njobs: {{test: {plain}}}").as_bytes());
+        assert_eq!(file.exposed_secrets(HeadSource::TrustedFork, "main").len(), 1);
+    }
+
+    #[test]
+    fn a_workflow_without_a_script_tests_nothing() {
+        for (text, expected) in [
+            ("on: pull_request\njobs: {a: {steps: [{run: make}]}}", true),
+            ("on: {pull_request: {paths: [src]}}\njobs: {a: {uses: ./b.yml}}", true),
+            ("on: pull_request\njobs: {a: {steps: [{uses: actions/labeler@v5}]}}", false),
+            ("on: {pull_request: {types: [closed]}}\njobs: {a: {steps: [{run: make}]}}", false),
+            ("on: release\njobs: {a: {steps: [{run: make}]}}", false),
+        ] {
+            assert_eq!(HostFile::read(text.as_bytes()).tests_pull_requests("main"), expected, "{text}");
         }
     }
 }

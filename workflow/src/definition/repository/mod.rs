@@ -24,7 +24,7 @@ use super::{
 pub use changes::ChangeTrigger;
 pub(super) use changes::read as read_triggers;
 pub use git::Git;
-pub use host_workflow::HostTriggers;
+pub use host_workflow::{HOST_FOLDERS, HeadSource, HostFile, HostTriggers, is_host_workflow_path};
 
 /// The folder of a repository that holds its workflows.
 pub const FOLDER: &str = ".orc";

@@ -22,7 +22,7 @@ fn a_mistake_in_a_built_in_action_gets_a_warning_that_names_the_right_form() {
         ("action: repo.comment", &["needs the argument `body`"]),
         ("action: repo.comment, with: { body: a, issue: '7', pullRequest: null }", &["a whole number"]),
         (
-            "action: repo.merge, with: { aproval: 1, method: rebase }",
+            "action: repo.merge, with: { aproval: 1, method: octopus }",
             &[
                 "needs the argument `approval`",
                 "did you mean `approval`?",

@@ -163,6 +163,7 @@ fn an_issue_needs_a_label_and_a_failure_a_workflow_file() {
         file("triggers: { issue: { label: to do }, failure: { file: .orc/a.yml } }", "run: x").unwrap();
     assert_eq!(both.triggers.issue_label.as_deref(), Some("to do"));
     assert_eq!(both.triggers.failed_file.as_deref(), Some(".orc/a.yml"));
+    assert!(file("triggers: { failure: { file: .github/workflows/ci.yml } }", "run: x").is_ok());
     for (trigger, expected) in
         [("issue: {}", "needs `label`"), ("failure: { file: a.yml }", "a path such as")]
     {

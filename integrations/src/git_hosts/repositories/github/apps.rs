@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use crate::git_hosts::{
     commit::Service,
-    github::App,
+    github::{App, Renewal},
     host::Failure,
     repositories::{Hosts, unavailable},
 };
@@ -40,6 +40,26 @@ impl Hosts {
             )),
         })?;
         Ok(Cow::Owned(Remote { token: installation.token().to_owned(), app_id: None, ..remote.clone() }))
+    }
+
+    /// Lets the requests of an app survive the revocation of its token.
+    pub(in super::super) fn renewal(
+        &self,
+        remote: &Remote,
+        token: &str,
+    ) -> Result<Option<Renewal>, HostError> {
+        let Some(id) = remote.app_id else { return Ok(None) };
+        Ok(Some(Renewal {
+            app: self.app(id, remote)?,
+            repository: remote.path.clone(),
+            token: token.to_owned(),
+        }))
+    }
+
+    pub(in super::super) fn forget_token(&self, remote: &Remote, token: &str) {
+        if let Some(Ok(app)) = remote.app_id.map(|id| self.app(id, remote)) {
+            app.forget_token(token);
+        }
     }
 
     fn app(&self, id: u64, remote: &Remote) -> Result<Arc<App>, HostError> {

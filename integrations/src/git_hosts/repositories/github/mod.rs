@@ -86,12 +86,8 @@ pub(super) fn comparison(answer: &Value) -> Paths {
 }
 
 pub(super) fn merge_call(method: MergeMethod, sha: &str) -> Option<(Method, Value)> {
-    let style = match method {
-        MergeMethod::FastForward => return None,
-        MergeMethod::Merge => "merge",
-        MergeMethod::Squash => "squash",
-    };
-    Some((Method::PUT, json!({"sha": sha, "merge_method": style})))
+    (method != MergeMethod::FastForward)
+        .then(|| (Method::PUT, json!({"sha": sha, "merge_method": method.name()})))
 }
 
 pub(super) fn changed_since(time: &str) -> [(&str, &str); 3] {

@@ -3,15 +3,15 @@
 
 use std::sync::Arc;
 
-use orc_domain::{GitEvent, Repository, Run, RunId, State, StepKind};
-use orc_internal::git_host::{Draft, GitHosts, HostError, QueueRequest, QueueState, Remote, Thread};
+use orc_domain::{Definition, GitEvent, Repository, Run, RunId, State, StepKind};
+use orc_internal::git_host::{HostError, Proposal, QueueRequest, QueueState, Remote, Thread};
 
 use super::{
-    super::pull_request::branch_digits,
+    super::branch::{branch_digits, is_loop},
     ledger::{Ledger, Signer},
-    notes,
+    notes::{self, Notes},
 };
-use crate::repositories::{Repositories, RepositoryError, is_of_agent};
+use crate::repositories::{Repositories, RepositoryError, host_ci::HostCi, is_of_agent};
 
 const LOST: &str = "it was lost in a restore";
 
@@ -31,11 +31,12 @@ impl Repositories {
         }
         let hosts = &**self.hosts()?;
         let remote = self.polling_remote(repository).await?;
-        let ending = Ending { hosts, remote: &remote, signer: &signer, run: run.id, outcome };
+        let notes = Notes { host: HostCi { hosts, remote: &remote }, signer: &signer };
+        let ending = Ending { notes, run: run.id, outcome };
         if let Some((_, number)) = commanded_pull(run) {
-            let all = notes::claims(hosts, &remote, number).await?;
-            for (note, _) in all {
-                if let Some(body) = ending.release(number, &note.body, &notes::subject(number)).await? {
+            for (note, _) in notes.claims(number).await?.into_iter().filter(|(_, claimed)| *claimed == run.id)
+            {
+                if let Some(body) = ending.end(number, &note.body, &notes::subject(number)).await? {
                     hosts.edit_comment(&remote, Thread::PullRequest(number), note.id, &body).await?;
                 }
             }
@@ -46,10 +47,9 @@ impl Repositories {
         open.retain(|request| is_of_agent(request) && request.branch.ends_with(&suffix));
         for listed in open {
             let proposal = hosts.proposal(&remote, listed.number).await?;
-            let (branch, base, title) = (&listed.branch, &listed.base, &proposal.request.title);
-            if let Some(body) = ending.release(listed.number, &proposal.body, branch).await? {
-                let draft = Draft { number: Some(listed.number), branch, base, title, body: &body };
-                hosts.propose(&remote, draft).await?;
+            let place = Place::of_agent(notes, &proposal).await?;
+            if Ledger::claimed_run(&place.body) == Some(run.id) {
+                ending.end_agent(&proposal, place).await?;
             }
         }
         Ok(true)
@@ -64,17 +64,16 @@ impl Repositories {
     ) -> Result<bool, RepositoryError> {
         let Some(signer) = Signer::of(&self.cluster, repo_id) else { return Ok(true) };
         let (hosts, thread) = (&**self.hosts()?, Thread::PullRequest(number));
-        let ending = |run| Ending { hosts, remote, signer: &signer, run, outcome: LOST };
+        let notes = Notes { host: HostCi { hosts, remote }, signer: &signer };
+        let ending = |run| Ending { notes, run, outcome: LOST };
         let proposal = hosts.proposal(remote, number).await?;
-        let request = &proposal.request;
-        if is_of_agent(request)
-            && let Some(run) = self.lost_run(&proposal.body, &signer, &request.branch).await?
-            && let Some(body) = ending(run).end(number, &proposal.body, &request.branch).await?
-        {
-            let (branch, base, title) = (&request.branch, &request.base, &request.title);
-            hosts.propose(remote, Draft { number: Some(number), branch, base, title, body: &body }).await?;
+        if is_of_agent(&proposal.request) {
+            let place = Place::of_agent(notes, &proposal).await?;
+            if let Some(run) = self.lost_run(&place.body, &signer, &proposal.request.branch).await? {
+                ending(run).end_agent(&proposal, place).await?;
+            }
         }
-        for (note, _) in notes::claims(hosts, remote, number).await? {
+        for (note, _) in notes.claims(number).await? {
             if let Some(run) = self.lost_run(&note.body, &signer, &notes::subject(number)).await? {
                 if self.cluster.inspect(move |state: &State| has_command(state, (repo_id, number))).await? {
                     return Ok(false);
@@ -100,38 +99,56 @@ impl Repositories {
         Ok(known.is_none_or(|known| is_void && known.ended_at.is_some()).then_some(run))
     }
 
-    /// Saves a request for each pull request of another run. It is empty if the run has items, whose branches differ.
+    /// Saves a request for each pull request of another run. It is empty if the run can have several branches.
     async fn suffix_of_branches(&self, run: &Arc<Run>) -> Result<String, RepositoryError> {
         let definition = self.cluster.find_definition(run.definition).await?;
-        if definition
-            .is_none_or(|own| own.all_steps().any(|step| matches!(step.kind, StepKind::ForEach { .. })))
-        {
+        let has_several = |own: Arc<Definition>| {
+            own.all_steps().any(|step| matches!(step.kind, StepKind::ForEach { .. }))
+                || own.all_steps().filter(|step| is_loop(step)).count() > 1
+        };
+        if definition.is_none_or(has_several) {
             return Ok(String::new());
         }
         Ok(branch_digits(self.original_of(Arc::clone(run)).await?, &[]))
     }
 }
 
+/// The text that has the ledger of an agent's landing.
+struct Place {
+    /// `None` for the description.
+    note: Option<u64>,
+    body: String,
+}
+
+impl Place {
+    async fn of_agent(notes: Notes<'_>, proposal: &Proposal) -> Result<Place, HostError> {
+        Ok(match notes.of_agent(proposal).await {
+            Ok((Some(note), _)) => Place { note: Some(note.id), body: note.body },
+            Ok((None, _)) | Err(HostError::Invalid(_)) => Place { note: None, body: proposal.body.clone() },
+            Err(error) => return Err(error),
+        })
+    }
+}
+
 struct Ending<'a> {
-    hosts: &'a dyn GitHosts,
-    remote: &'a Remote,
-    signer: &'a Signer,
+    notes: Notes<'a>,
     run: RunId,
     outcome: &'a str,
 }
 
 impl Ending<'_> {
-    /// Ends the landing if the run still follows the pull request.
-    async fn release(&self, number: u64, body: &str, subject: &str) -> Result<Option<String>, HostError> {
-        if Ledger::claimed_run(body) != Some(self.run) {
-            return Ok(None);
+    async fn end_agent(&self, Proposal { request, .. }: &Proposal, place: Place) -> Result<(), HostError> {
+        let Some(body) = self.end(request.number, &place.body, &request.branch).await? else { return Ok(()) };
+        let HostCi { hosts, remote } = self.notes.host;
+        match place.note {
+            Some(id) => hosts.edit_comment(remote, Thread::PullRequest(request.number), id, &body).await,
+            None => self.notes.describe(request, &body).await,
         }
-        self.end(number, body, subject).await
     }
 
     /// Takes the pull request out of the host's queue, and returns its new `body`.
     async fn end(&self, number: u64, body: &str, subject: &str) -> Result<Option<String>, HostError> {
-        let Ending { hosts, remote, signer, run, outcome } = *self;
+        let Ending { notes: Notes { host: HostCi { hosts, remote }, signer }, run, outcome } = *self;
         let ledger = Ledger::read(body, signer, subject);
         let is_handed_over = ledger.may_be_in_host_queue()
             && matches!(hosts.host_queue(remote, number, QueueRequest::Leave).await?, QueueState::Refused(_));
@@ -139,7 +156,8 @@ impl Ending<'_> {
         let text = format!(
             "The run `{run}` has ended, and no longer follows this pull request: {outcome}.{warning}"
         );
-        let ledger = Ledger { is_final: true, entry: None, is_handed_over, ..ledger };
+        let is_of_agent = Ledger::claimed(body).is_some_and(|claimed| claimed.is_of_agent);
+        let ledger = Ledger { is_final: true, is_of_agent, entry: None, is_handed_over, ..ledger };
         Ok(ledger.write(body, &text, signer, subject).ok().flatten())
     }
 }

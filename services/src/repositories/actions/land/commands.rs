@@ -6,16 +6,19 @@ use orc_internal::{
     git_host::{HostError, Proposal, Thread},
     json_text,
 };
-use orc_raft::error::ReadError;
 use serde::Deserialize;
 
 use super::{
     super::{Action, Failed, marked, marker, texts::inert},
     facts::Command,
-    ledger::{Ledger, Signer},
+    ledger::Signer,
+    notes::Notes,
     unreadable,
 };
-use crate::{replica::Cluster, repositories::is_of_agent};
+use crate::{
+    replica::Cluster,
+    repositories::{RepositoryError, host_ci::HostCi, is_of_agent},
+};
 
 pub(super) const NOT_MERGED: &str = "This pull request is not merged, because";
 const CAUSE_CHARS_MAX: usize = 4_000;
@@ -42,12 +45,15 @@ pub(super) struct LiveCommand {
 /// count as for a person's pull request.
 pub(in crate::repositories) async fn is_left_to_agent(
     cluster: &Cluster,
+    host: HostCi<'_>,
     repo_id: u64,
     proposal: &Proposal,
-) -> Result<bool, ReadError> {
-    let signer = Signer::of(cluster, repo_id).filter(|_| is_of_agent(&proposal.request));
-    let id = signer.and_then(|signer| Ledger::read(&proposal.body, &signer, &proposal.request.branch).run);
-    let Some(id) = id else { return Ok(false) };
+) -> Result<bool, RepositoryError> {
+    let Some(signer) = Signer::of(cluster, repo_id).filter(|_| is_of_agent(&proposal.request)) else {
+        return Ok(false);
+    };
+    let (_, ledger) = Notes { host, signer: &signer }.of_agent(proposal).await?;
+    let Some(id) = ledger.run else { return Ok(false) };
     let run = cluster.find_run(id).await?;
     Ok(run.is_some_and(|run| run.ended_at.is_none() || run.status == RunStatus::Completed))
 }
@@ -66,7 +72,7 @@ impl Action<'_> {
         let trigger = text.and_then(|text| json_text::parse_stored::<Trigger>(text.as_str()).ok());
         let found = self.git.pr.zip(trigger.map(|Trigger { comment: Comment { id, author } }| {
             let (commit, base) = (self.git.sha.to_string(), self.git.base.as_deref().map(str::to_owned));
-            Command { id, author, commit, base, has_void_note: false }
+            Command { id, author, commit, base }
         }));
         found.ok_or_else(|| Failed::invalid("no comment on a pull request has started this run"))
     }

@@ -10,19 +10,20 @@ use orc_internal::git_host::{
 use serde::{Deserialize, de::IgnoredAny};
 
 use super::{
-    super::{
-        HOST_REFUSED,
-        checks::{Checks, HostWorkflow},
-    },
+    super::HOST_REFUSED,
+    failures::Failures,
     reviewers::Progress,
     step::{Chore, Decided, Discussion, Query, Queue, Step, fail},
     talk::Talk,
 };
+use crate::repositories::host_ci::checks::{Checks, HostWorkflow};
 
 pub(super) struct Facts {
     pub(super) request: Request,
     /// All attempts of a round, or of a command, have this id.
     pub(super) round: String,
+    /// The top-level run.
+    pub(super) top: Option<RunId>,
     /// The run of the step, which holds the place in the queue.
     pub(super) run: Option<RunId>,
     pub(super) method: Option<MergeMethod>,
@@ -40,6 +41,8 @@ pub(super) struct Facts {
     pub(super) proposal: Option<Proposal>,
     /// An open pull request of an agent from `branch`, whatever its target.
     pub(super) listed: Option<u64>,
+    /// Whether the comment with the ledger is deleted or void. It may have recorded a hand-over.
+    pub(super) has_lost_note: bool,
     pub(super) report: Report,
     pub(super) known: Known,
     pub(super) answers: Answers,
@@ -59,6 +62,10 @@ pub(super) struct Round {
     pub(super) title: String,
     /// The issue that has started the run.
     pub(super) issue: Option<u64>,
+    /// Tells the step from other landings of its run.
+    pub(super) step: String,
+    /// Whether a failure of the target has started the run, so that the target's red checks excuse nothing.
+    pub(super) is_repair: bool,
     /// False once that issue is closed.
     pub(super) is_wanted: bool,
     /// The time of the first commit. The retries of a run share it, and so build the same commit.
@@ -76,8 +83,6 @@ pub(super) struct Command {
     pub(super) commit: String,
     /// The target at the time of the command.
     pub(super) base: Option<String>,
-    /// Whether this run has a note whose signature is void. It may hide a hand-over.
-    pub(super) has_void_note: bool,
 }
 
 /// The fields of an agent's change that the node reads. The worker checks the others.
@@ -106,6 +111,7 @@ pub(super) struct CheckPatterns {
 /// The worker's answer to the last order.
 #[derive(Default)]
 pub(super) struct Report {
+    /// See [`CommitOrder::inputs`](orc_internal::commit_order::CommitOrder::inputs).
     pub(super) parents: Vec<String>,
     /// `None` if the parents have a conflict.
     pub(super) commit: Option<String>,
@@ -125,13 +131,13 @@ pub(super) struct Known {
     pub(super) required: Option<Vec<String>>,
     /// The patterns that the landing's file ignores at the tip, which may be newer than its run.
     pub(super) waivers: Option<Vec<String>>,
-    /// The first parent of the commit that a command approves.
-    pub(super) parent: Option<Option<String>>,
+    /// By commit.
+    pub(super) parents: BTreeMap<String, Vec<String>>,
     pub(super) hides_checks: Option<bool>,
     /// The workflow files of a commit that the pull request starts.
     pub(super) tests: BTreeMap<String, Vec<Text>>,
-    /// The errors of the runs behind the head's red statuses.
-    pub(super) errors: Option<String>,
+    /// The causes of the head's red statuses.
+    pub(super) failures: Option<Failures>,
     /// The error says why the discussion cannot be read.
     pub(super) talk: Option<Result<Talk, String>>,
     /// Set once `talk` knows the rights of all who have written its remarks.
@@ -151,6 +157,8 @@ pub(super) struct Known {
     pub(super) publishable: Option<()>,
     /// Whether the pull request and its head are the same after the time for which a server may lag.
     pub(super) is_settled: Option<bool>,
+    /// Whether the worker knows the field `onto` of an order.
+    pub(super) worker_moves_commits: Option<bool>,
     /// The place in the host's queue.
     pub(super) place: Option<QueueState>,
     pub(super) queue_tests: Option<QueueTests>,
@@ -163,8 +171,6 @@ pub(super) struct Known {
     pub(super) is_behind: Option<bool>,
     /// The head of the target after a refused merge.
     pub(super) tip_now: Option<Option<String>>,
-    /// That of the commit which has merged the pull request.
-    pub(super) first_parent: Option<Option<String>>,
     /// Each of these describes an objection that has arrived during the merge.
     pub(super) late_push: Option<Option<String>>,
     pub(super) late_veto: Option<Option<String>>,
@@ -176,6 +182,8 @@ pub(super) struct Known {
 pub(super) struct Answers {
     pub(super) chores: Vec<Chore>,
     pub(super) is_update_refused: bool,
+    /// The host's reason for refusing the first push.
+    pub(super) push_refusal: Option<String>,
     pub(super) hand_over: Option<QueueState>,
     /// One for each method that was tried.
     pub(super) refusals: Vec<MergeResult>,
@@ -213,6 +221,10 @@ impl Facts {
         need(self.known.ancestry.get(&(sha.clone(), ancestor.clone())), Query::Ancestry { sha, ancestor })
     }
 
+    pub(super) fn parents(&self, sha: &str) -> Decided<&[String]> {
+        Ok(need(self.known.parents.get(sha), Query::Parents(sha.to_owned()))?)
+    }
+
     pub(super) fn statuses(&self, sha: &str) -> Decided<&[CommitStatus]> {
         Ok(&self.checks(sha)?.statuses)
     }
@@ -231,6 +243,10 @@ impl Facts {
 
     pub(super) fn rules(&self) -> Decided<MergeRules> {
         need(self.known.rules, Query::Queue(Queue::Rules))
+    }
+
+    pub(super) fn worker_moves_commits(&self) -> Decided<bool> {
+        need(self.known.worker_moves_commits, Query::WorkerMovesCommits)
     }
 
     pub(super) fn check_publishable(&self) -> Decided<()> {

@@ -1,10 +1,8 @@
-//! The facts that a landing keeps between its attempts and rounds. They are hidden in the description of the pull
-//! request or in a comment, and signed, because accounts that may not merge can edit these. A commit is
-//! listed before it is pushed.
+//! The facts that a landing keeps between its attempts and rounds. They are hidden on the pull request, as `notes`
+//! explains, and signed, because accounts that may not merge can edit its texts. A commit is listed before it is pushed.
 
 use aws_lc_rs::hmac;
 use orc_domain::RunId;
-use orc_internal::git_host::MergeRules;
 use serde::{Deserialize, Serialize};
 
 use super::super::{
@@ -40,6 +38,10 @@ pub(super) struct Ledger {
     pub(super) run: Option<RunId>,
     /// Whether the state beside the ledger says how the landing has ended.
     pub(super) is_final: bool,
+    /// The step and the number of the round in which it has ended.
+    pub(super) ended_in: Option<(String, u32)>,
+    /// Tells the comment of an agent's landing from that of a command.
+    pub(super) is_of_agent: bool,
     pub(super) round: String,
     /// The number of that round, from 0.
     pub(super) index: u32,
@@ -65,17 +67,27 @@ pub(super) struct Ledger {
     pub(super) given: Vec<u32>,
     /// The key of a blocking review that is left to a person, and the id of the newest comment when it was first read.
     pub(super) block: Option<(u32, u64)>,
-    /// Whether the last feedback had only remarks of people. Any other cause needs a commit to test or review again.
-    /// So does an approved head, or the agent's mere answer to an objection would land it.
+    /// Whether a round without an edit keeps the head, and so its approval. The agent's mere answer to an objection
+    /// must not land it.
     pub(super) may_keep_head: bool,
     /// The last round that went back to the agent with a red status, and the hash of its patch.
     pub(super) failed: Option<(String, String)>,
+    /// A red head, and when it was first seen.
+    pub(super) red_since: Option<(String, u64)>,
+    /// A red head that has waited, because the target failed the same checks.
+    pub(super) excused: Option<String>,
+    /// Whether this round has merged a moved target, to see if that ends a failure.
+    pub(super) has_retested: bool,
+    /// The tip at which a red head was last tested again, to see if the failure is flaky.
+    pub(super) rerun_at: Option<String>,
+    /// A tip with which the head has no conflict, although the host reports one.
+    pub(super) clean_with: Option<String>,
     pub(super) entry: Option<Entry>,
     pub(super) is_handed_over: bool,
     /// The tip onto which the host was asked to make a commit.
     pub(super) merged_onto: Option<String>,
-    /// The host's rules when they left no method that compares the tip. Further tests are useless until they change.
-    pub(super) unguarded_under: Option<MergeRules>,
+    /// How many commits the host was to put on that tip. It is 0 in the ledger of an earlier release, and means 1 there.
+    pub(super) merged_count: usize,
     /// The tip that the host was asked to merge into the branch of a fork, and the time of that request.
     pub(super) update: Option<(String, u64)>,
 }
@@ -143,13 +155,17 @@ impl Ledger {
         json.and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
     }
 
-    /// The run that `body` claims to be following it. A restore may have lost the key of the signature.
-    pub(super) fn claimed_run(body: &str) -> Option<RunId> {
-        let unverified: Ledger = serde_json::from_str(signed_text(body)?.split_once(' ')?.1).ok()?;
-        unverified.run.filter(|_| !unverified.is_final)
+    /// Reads a ledger without its signature. A restore may have lost that key.
+    pub(super) fn claimed(body: &str) -> Option<Ledger> {
+        serde_json::from_str(signed_text(body)?.split_once(' ')?.1).ok()
     }
 
-    /// Returns the new description, or `None` if `body` is up to date. It keeps the text that people have written.
+    /// The run that `body` claims to be following it.
+    pub(super) fn claimed_run(body: &str) -> Option<RunId> {
+        Ledger::claimed(body).filter(|unverified| !unverified.is_final)?.run
+    }
+
+    /// Returns the new text, or `None` if `body` is up to date. It keeps the text that people have written.
     pub(super) fn write(
         &self,
         body: &str,
@@ -205,10 +221,9 @@ impl Ledger {
         self.is_handed_over || self.is_audited || self.heads.is_empty()
     }
 
-    /// Whether `head` is the agent's commit of a patch that has already failed in an earlier round.
-    pub(super) fn repeats_failure(&self, head: &str, patch: &str) -> bool {
-        self.commit == head
-            && self.failed.as_ref().is_some_and(|(round, failed)| *round != self.round && failed == patch)
+    /// Whether the agent's patch has already failed in an earlier round.
+    pub(super) fn repeats_failure(&self, patch: &str) -> bool {
+        self.failed.as_ref().is_some_and(|(round, failed)| *round != self.round && failed == patch)
     }
 
     pub(super) fn with_round(
@@ -241,6 +256,7 @@ impl Ledger {
         if self.round != round {
             self.seen.append(&mut self.given);
             round.clone_into(&mut self.round);
+            self.has_retested = false;
         }
     }
 
@@ -264,7 +280,14 @@ impl Ledger {
     pub(super) fn adopt(&mut self, head: String) {
         (self.heads, self.is_adopted, self.is_audited) = (vec![head], true, false);
         (self.previous, self.entry, self.is_handed_over) = (None, None, false);
+        (self.failed, self.has_retested, self.rerun_at, self.clean_with) = (None, false, None, None);
     }
+}
+
+/// Removes the state that people see from a text, and keeps its ledger. `None` if it has no state.
+pub(super) fn without_state(body: &str) -> Option<String> {
+    let (before, rest) = body.rsplit_once(STATE_START)?;
+    Some(format!("{before}{}", &rest[rest.find(LEDGER_START)?..]))
 }
 
 fn signed_text(body: &str) -> Option<&str> {
@@ -302,6 +325,19 @@ mod tests {
     }
 
     #[test]
+    fn a_ledger_of_the_last_release_stays_valid_when_its_state_is_removed() {
+        let json =
+            r#"{"round":"one","heads":["c1"],"isAudited":true,"unguardedUnder":{"allowsFastForward":false}}"#;
+        let body = format!(
+            "Answer\n\n{STATE_START}\n\n**orc:** Waits\n\n{LEDGER_START}{}{LEDGER_END}",
+            signer(&[1], 1).sign("own", json)
+        );
+        let bare = without_state(&body).unwrap();
+        assert!(read(&body).is_audited && read(&bare) == read(&body) && !bare.contains("Waits"), "{bare}");
+        assert_eq!(without_state(&bare), None);
+    }
+
+    #[test]
     fn an_edited_or_copied_ledger_is_void() {
         let ledger = Ledger::default().with_round("one", "c1", "b", None);
         let body = written(&ledger, "", "").unwrap();
@@ -332,10 +368,9 @@ mod tests {
     fn only_the_same_patch_in_a_later_round_repeats_a_failure() {
         let mut first = Ledger::default().with_round("one", "c1", "b", None);
         first.failed = Some(("one".to_owned(), "patch".to_owned()));
-        assert!(!first.repeats_failure("c1", "patch"), "a lost result is given again");
+        assert!(!first.repeats_failure("patch"), "a lost result is given again");
         let second = first.with_round("two", "c2", "moved", None);
-        assert!(second.repeats_failure("c2", "patch"));
-        assert!(!second.repeats_failure("c2", "edited") && !second.repeats_failure("merge", "patch"));
+        assert!(second.repeats_failure("patch") && !second.repeats_failure("edited"));
     }
 
     #[test]

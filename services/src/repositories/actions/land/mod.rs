@@ -24,14 +24,15 @@
 //! | `Merged` | looks for objections that arrived during the merge | the end |
 //! | `Closed` | finds the pull request or its issue closed | the end |
 //!
-//! From `Reviewing` on, each attempt examines the reviews and the statuses anew. A red status, a conflict or a
-//! writer's request ends the step with feedback, and the agent's next round begins in `Publishing`. A person's pull
-//! request has no agent, so it leaves the queue with a comment.
+//! From `Reviewing` on, each attempt examines the reviews and the statuses anew. A conflict, a writer's request or a
+//! red status that has no other cause (`decide::failed`) ends the step with feedback, and the agent's next round begins
+//! in `Publishing`. A person's pull request has no agent, so it leaves the queue with a comment.
 //!
 //! # Invariants
 //!
 //! - The ledger lists a commit before that commit is pushed, so no attempt takes its own push for a person's.
 //! - An approval counts for [`Ledger::heads`]: the reviewed commit, and its clean merges with the target.
+//! - The target gets no history that the host's own button could not write.
 //! - Only a head that has passed each expected check is merged. It contains the tip, unless the host's queue tests that.
 //! - An attempt may be lost after any request, so each step can be repeated.
 //!
@@ -69,7 +70,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-use super::{Action, BuiltCommit, Failed, WorkerReport};
+use super::{Action, BuiltCommit, Failed, LOGS, WorkerReport};
 use crate::repositories::{intake::files::WorkflowFile, is_insider, reference};
 use facts::{Change, CheckPatterns, Facts};
 use ledger::{Ledger, Signer};
@@ -98,7 +99,7 @@ struct Landing<'a> {
     facts: Facts,
     ledger: Ledger,
     signer: Signer,
-    /// The comment that has the ledger of a person's pull request.
+    /// The comment that has the ledger.
     note: Option<Note>,
     /// The open pull requests from the branches of agents.
     open: Vec<PullRequest>,
@@ -185,10 +186,10 @@ impl Landing<'_> {
     }
 }
 
-fn unreadable(error: impl Display) -> Failed {
+pub(super) fn unreadable(error: impl Display) -> Failed {
     Failed::new(HOST_UNAVAILABLE, format!("the node cannot read: {error}"))
 }
 
 fn ended(number: Option<u64>, commit: Option<&str>) -> Value {
-    json!({"done": true, "merged": commit.is_some(), "commit": commit, "number": number, "feedback": "", "onto": null})
+    json!({"done": true, "merged": commit.is_some(), "commit": commit, "number": number, "feedback": "", "onto": null, LOGS: null})
 }

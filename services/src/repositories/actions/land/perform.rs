@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow::{self, Break, Continue};
 
+use futures::FutureExt;
 use orc_api::repo_actions::{HOST_UNAVAILABLE, MERGE_REFUSED};
 use orc_internal::{
     commit_order::CommitOrder,
@@ -10,11 +11,12 @@ use orc_internal::{
 use serde_json::{Value, json};
 
 use super::{
-    super::{Action, BuiltCommit, Failed, HOST_REFUSED, texts::inert},
+    super::{Action, BuiltCommit, Failed, HOST_REFUSED, LOGS, texts::inert},
     Landing,
     decide::{NEW_COMMIT, UPDATING},
     ended,
     facts::{Facts, Known},
+    ledger::without_state,
     notes::waiting,
     step::{Act, Chore, Ending},
 };
@@ -65,7 +67,7 @@ impl Landing<'_> {
                 let author = action.hosts.author(&action.remote).await?;
                 Ok(Break(json!({CommitOrder::OUTPUT: CommitOrder { author, ..*order }})))
             }
-            Act::Open { title, issue } => Err(action.paused(&self.open(&title, issue).await?)),
+            Act::Open { title, issue } => self.open(&title, issue).boxed().await.map(Continue),
             Act::Push => {
                 self.add_commit().await?;
                 Err(self.wait(NEW_COMMIT).await)
@@ -74,7 +76,9 @@ impl Landing<'_> {
             Act::Pause(message) => Err(action.paused(&message)),
             Act::GiveBack { feedback, onto } => {
                 self.save(WORKING).await?;
-                let mut output = ended(Some(self.number()), None);
+                let mut output =
+                    ended(self.facts.proposal.as_ref().map(|proposal| proposal.request.number), None);
+                output[LOGS] = json!(self.facts.known.failures.take().map(|failures| failures.logs));
                 (output["done"], output["feedback"], output["onto"]) =
                     (false.into(), feedback.into(), onto.into());
                 Ok(Break(output))
@@ -92,21 +96,34 @@ impl Landing<'_> {
         }
     }
 
-    /// Returns the message for the step's log.
-    async fn open(&mut self, title: &str, issue: Option<u64>) -> Result<String, Failed> {
+    /// Returns only after a refused push.
+    async fn open(&mut self, title: &str, issue: Option<u64>) -> Result<(), Failed> {
         let action = self.action;
-        self.ledger.run = action.runs.last().map(|top| top.id);
+        (self.ledger.run, self.ledger.is_of_agent) = (self.facts.top, true);
         if self.facts.head.is_empty() {
-            self.push().await?;
+            match self.push().await {
+                Err(failed) if failed.error.code == HOST_REFUSED => {
+                    self.facts.answers.push_refusal = Some(failed.error.message);
+                    return Ok(());
+                }
+                pushed => pushed?,
+            }
         }
-        let Facts { branch, target, .. } = &self.facts;
-        let closes = issue.map(|number| format!("Closes #{number}\n\n")).unwrap_or_default();
-        let text = format!("{closes}{}", self.answer);
-        let body = self.ledger.write(&text, &waiting(NEW_COMMIT), &self.signer, branch)?.unwrap_or(text);
+        let relation = if action.is_only_change().await? { "Closes" } else { "Part of" };
+        let (Facts { branch, target, .. }, state) = (&self.facts, waiting(NEW_COMMIT));
+        let start = issue.map(|number| format!("{relation} #{number}\n\n")).unwrap_or_default();
+        let text = format!("{start}{}", self.answer);
+        let mut body = self.ledger.write(&text, &state, &self.signer, branch)?.unwrap_or(text);
+        if self.takes_notes() {
+            body = without_state(&body).unwrap_or(body);
+        }
         action.check_wanted()?;
         let draft = Draft { number: None, branch, base: target, title, body: &body };
-        let (_, url) = action.hosts.propose(&action.remote, draft).await?;
-        Ok(format!("the pull request is open at {url}"))
+        let (number, url) = action.hosts.propose(&action.remote, draft).await?;
+        if self.takes_notes() {
+            self.save_note(number, &state).await?;
+        }
+        Err(action.paused(&format!("the pull request is open at {url}")))
     }
 
     async fn add_commit(&mut self) -> Result<(), Failed> {
@@ -175,7 +192,7 @@ impl Landing<'_> {
         }
         let commit = match method {
             MergeMethod::FastForward => Some(head.clone()),
-            MergeMethod::Merge | MergeMethod::Squash => {
+            MergeMethod::Merge | MergeMethod::Squash | MergeMethod::Rebase => {
                 hosts.proposal(remote, self.number()).await?.merged_as
             }
         };

@@ -2,22 +2,25 @@
 
 use std::collections::BTreeSet;
 
-use orc_api::repo_actions::{HOST_UNAVAILABLE, LAND};
-use orc_domain::RunId;
+use futures::FutureExt;
+use orc_api::{abilities::REPO_ONTO, repo_actions::LAND};
+use orc_domain::{RunId, State};
 use orc_internal::git_host::{HostError, PullRequest, QueueRequest, Thread};
 use orc_internal::json_text;
 use serde_json::Value;
 use tokio::time::sleep;
 
 use super::{
-    super::{Action, Failed, checks::Checks, readiness::tests_among, target::HOST_LAG},
+    super::{Action, Failed, readiness::tests_among, target::HOST_LAG, unless_lagging},
     Landing,
     facts::{Command, Facts, Request},
     ledger::{Entry, Ledger},
+    notes::Note,
     step::{Aftermath, Discussion, Expected, Query, Queue},
     talk::Talk,
+    unreadable,
 };
-use crate::repositories::intake::files::WorkflowFile;
+use crate::repositories::{host_ci::checks::Checks, intake::files::WorkflowFile};
 
 /// Each of these costs a call to the host. The nearest ones are read.
 const OLDER_MAX: usize = 50;
@@ -38,6 +41,17 @@ impl Landing<'_> {
                 let checks = self.read_checks(&sha).await?;
                 self.facts.known.checks.insert(sha, checks);
             }
+            Query::TargetChecks(sha) => {
+                // Each scheduled run adds to the checks of a quiet branch.
+                let checks = match action.ci().checks(&sha, None, &self.facts.patterns.ignore).await {
+                    Err(HostError::Invalid(_)) => Checks::default(),
+                    checks => checks?,
+                };
+                self.facts.known.checks.insert(sha, checks);
+            }
+            Query::WorkerMovesCommits => {
+                self.facts.known.worker_moves_commits = Some(action.worker_moves_commits().await?)
+            }
             Query::Tests(sha) => {
                 let paths = match sha == self.facts.tip {
                     true => tests_among(self.tip_files().await?, self.proposal()),
@@ -45,7 +59,11 @@ impl Landing<'_> {
                 };
                 self.facts.known.tests.insert(sha, paths);
             }
-            Query::Errors => self.facts.known.errors = Some(self.errors().await?),
+            Query::Parents(sha) => {
+                let parents = hosts.parents(remote, &sha).await.map_err(unless_lagging)?;
+                self.facts.known.parents.insert(sha, parents);
+            }
+            Query::Failures => self.facts.known.failures = Some(self.failures().boxed().await?),
             Query::Publishable => self.facts.known.publishable = Some(action.check_publishable().await?),
             Query::Settled => self.facts.known.is_settled = Some(self.settle().await?),
             Query::Expected(query) => self.read_expected(query).await?,
@@ -56,35 +74,41 @@ impl Landing<'_> {
         Ok(())
     }
 
-    pub(super) async fn read_checks(&self, sha: &str) -> Result<Checks, HostError> {
-        let number = (sha == self.facts.head).then(|| self.number());
-        Checks::read((self.action.hosts, &self.action.remote), sha, number, &self.facts.patterns.ignore).await
+    pub(super) async fn read_checks(&self, sha: &str) -> Result<Checks, Failed> {
+        let (number, ignored) =
+            ((sha == self.facts.head).then(|| self.number()), &self.facts.patterns.ignore);
+        let checks = self.action.ci().checks(sha, number, ignored).await?;
+        if checks.red().next().is_none() {
+            return Ok(checks);
+        }
+        let all = self.ignored().await?;
+        Ok(if all == *ignored { checks } else { self.action.ci().checks(sha, number, &all).await? })
+    }
+
+    /// The step's `checks.ignore`, and those of its file at the tip, which may be newer than its run.
+    async fn ignored(&self) -> Result<Vec<String>, Failed> {
+        let own = self.tip_files().await?.iter().find(|file| file.path == self.action.git.path);
+        let source = own.and_then(|file| file.compiled.as_ref().ok()).map(|file| &file.definition.source);
+        let source = source.and_then(|source| json_text::parse_stored(source.as_str()).ok());
+        let (ignored, mut newer) = (&self.facts.patterns.ignore, ignored_in(&source.unwrap_or_default()));
+        newer.retain(|pattern| !ignored.contains(pattern));
+        Ok([ignored.clone(), newer].concat())
     }
 
     async fn read_expected(&mut self, query: Expected) -> Result<(), Failed> {
-        let Action { hosts, remote, git, .. } = self.action;
+        let action @ Action { hosts, remote, .. } = self.action;
         let request = self.proposal().request.clone();
         let Facts { head, target, tip, known, .. } = &mut self.facts;
         match query {
             Expected::Absent => {
                 let request = PullRequest { sha: head.clone(), ..request };
-                let absent = known.checks[head].read_absent((*hosts, remote), tip, &request).await;
-                known.absent = Some(absent.map_err(|error| match error {
-                    // Git shows a new commit before the host's API has it.
-                    HostError::NotFound(message) => Failed::new(HOST_UNAVAILABLE, message),
-                    other => other.into(),
-                })?);
+                known.absent = Some(
+                    action.ci().absent(&known.checks[head], tip, &request).await.map_err(unless_lagging)?,
+                );
             }
             Expected::Required => known.required = Some(hosts.required_checks(remote, target).await?),
-            Expected::Parent(commit) => known.parent = Some(hosts.first_parent(remote, &commit).await?),
             Expected::HidesChecks => known.hides_checks = Some(hosts.hides_checks(remote, head).await?),
-            Expected::Waivers => {
-                let own = self.tip_files().await?.iter().find(|file| file.path == git.path);
-                let source =
-                    own.and_then(|file| file.compiled.as_ref().ok()).map(|file| &file.definition.source);
-                let source = source.and_then(|source| json_text::parse_stored(source.as_str()).ok());
-                self.facts.known.waivers = Some(ignored_in(&source.unwrap_or_default()));
-            }
+            Expected::Waivers => self.facts.known.waivers = Some(self.ignored().await?),
         }
         Ok(())
     }
@@ -149,17 +173,23 @@ impl Landing<'_> {
         let (is_commanded, request, known) =
             (self.facts.is_commanded(), &proposal.request, &mut self.facts.known);
         match query {
-            Aftermath::FirstParent(commit) => {
-                known.first_parent = Some(action.hosts.first_parent(&action.remote, &commit).await?);
-            }
             Aftermath::Push(commit) => known.late_push = Some(action.late_push(&proposal, &commit).await?),
             Aftermath::Veto => {
                 let own = (!is_commanded).then_some(request.author.as_str());
                 known.late_veto = Some(action.late_veto(request.number, own).await?);
             }
             Aftermath::Failure => {
-                let ignored = &self.facts.patterns.ignore;
-                known.late_failure = Some(action.late_failure(request.number, &request.sha, ignored).await?);
+                self.facts.known.late_failure = Some(
+                    match action
+                        .late_failure(request.number, &request.sha, &self.facts.patterns.ignore)
+                        .await?
+                    {
+                        Some(_) => {
+                            action.late_failure(request.number, &request.sha, &self.ignored().await?).await?
+                        }
+                        None => None,
+                    },
+                );
             }
         }
         Ok(())
@@ -188,8 +218,11 @@ impl Landing<'_> {
         let action = self.action;
         sleep(HOST_LAG).await;
         let proposal = action.hosts.proposal(&action.remote, self.number()).await?;
+        let (note, _) = self.notes().of_agent(&proposal).await?;
+        let body = |note: &Option<Note>| note.as_ref().map(|note| note.body.clone());
         let is_same = proposal.is_open
             && proposal.body == self.proposal().body
+            && body(&note) == body(&self.note)
             && action.head_of(&self.facts.branch).await?.as_ref() == Some(&self.facts.head);
         if is_same {
             self.facts.proposal = Some(proposal);
@@ -203,14 +236,17 @@ impl Landing<'_> {
         let of_agents = self.open.iter().filter(|request| request.base == self.facts.target);
         for number in nearest_below(own, of_agents.map(|request| request.number)) {
             let proposal = action.hosts.proposal(&action.remote, number).await?;
-            let entry = Ledger::read(&proposal.body, &self.signer, &proposal.request.branch).entry;
+            let entry = match self.notes().of_agent(&proposal).await {
+                Err(HostError::Invalid(_) | HostError::NotFound(_)) => None,
+                found => found?.1.entry,
+            };
             if proposal.is_open && entry.is_some_and(holds_place) {
                 return Ok(true);
             }
         }
         let commands = action.live_commands().await?;
         for number in nearest_below(own, commands.iter().map(|live| live.number)) {
-            let notes = match self.notes_on(number).await {
+            let notes = match self.notes().of_commands(number).await {
                 Err(HostError::Invalid(_) | HostError::NotFound(_)) => Vec::new(),
                 notes => notes?,
             };
@@ -223,6 +259,15 @@ impl Landing<'_> {
 }
 
 impl Action<'_> {
+    async fn worker_moves_commits(&self) -> Result<bool, Failed> {
+        let id = self.task.assignment.as_ref().map(|assignment| assignment.component.clone());
+        let read = move |state: &State| {
+            id.and_then(|id| state.components.get(&id))
+                .is_some_and(|worker| worker.labels.contains_key(REPO_ONTO.label))
+        };
+        self.cluster.inspect(read).await.map_err(unreadable)
+    }
+
     fn is_live(&self, run: RunId) -> bool {
         self.cluster.run(&run).is_some_and(|run| run.ended_at.is_none())
     }

@@ -28,7 +28,7 @@ pub(super) enum Progress {
 }
 
 /// Whether a landing has made the commit `sha` by a clean merge with the target. `notes` are the comments of the
-/// pull request, where a person's has its ledger.
+/// pull request.
 pub(in crate::repositories) fn is_merge_of_queue(
     cluster: &Cluster,
     repo_id: u64,
@@ -40,8 +40,9 @@ pub(in crate::repositories) fn is_merge_of_queue(
     let lists = |text: &str, subject: &str| {
         Ledger::read(text, &signer, subject).heads.iter().skip(1).any(|head| head == sha)
     };
-    lists(&proposal.body, &proposal.request.branch)
-        || notes.iter().any(|note| lists(&note.body, &subject(proposal.request.number)))
+    let (branch, of_command) = (&proposal.request.branch, subject(proposal.request.number));
+    lists(&proposal.body, branch)
+        || notes.iter().any(|note| lists(&note.body, branch) || lists(&note.body, &of_command))
 }
 
 impl Landing<'_> {

@@ -1,8 +1,8 @@
 //! Reads the facts with which each attempt begins: the branches, the pull request and its ledger.
 
-use orc_domain::Role;
+use orc_domain::{GitEvent, Role};
 use orc_internal::{
-    git_host::{HostError, Proposal},
+    git_host::{HostError, Proposal, QueueRequest},
     json_text,
 };
 use serde_json::{Value, json};
@@ -13,8 +13,8 @@ use super::{
     Arguments, Landing,
     commands::is_left_to_agent,
     facts::{Answers, Change, Facts, Known, Report, Request, Round},
-    ledger::{Ledger, Signer},
-    notes::claims,
+    ledger::{Ledger, STATE_START, Signer},
+    notes::Note,
     unreadable,
 };
 use crate::repositories::{comment_text::cut, is_of_agent, reference};
@@ -37,7 +37,7 @@ impl Action<'_> {
         arguments: Arguments,
         report: WorkerReport,
     ) -> Result<Landing<'_>, Failed> {
-        let (branch, target) = (self.branch(arguments.branch.clone())?, self.target()?);
+        let (branch, target) = (self.branch(arguments.branch.clone()).await?, self.target()?);
         let round = self.fingerprint(&json!([self.roles, change.base, change.tree]).to_string());
         let index_of = |role: &Role| if let Role::Round { index, .. } = role { *index } else { 0 };
         let request = Request::Round(Round {
@@ -45,6 +45,8 @@ impl Action<'_> {
             index: self.roles.iter().map(index_of).sum(),
             title: self.title(arguments.title.as_deref()),
             issue: self.own_issue(),
+            step: format!("{}.{}", self.runs[0].block, self.task.id.step().map_or(0, |(_, step)| step)),
+            is_repair: self.git.event == GitEvent::Failure,
             // A merge closes the issue, so the pull request is read after it.
             is_wanted: self.closed_issue().await?.is_none(),
             first_seconds: self.runs.last().map_or(0, |top| top.age().at.0 / 1000),
@@ -52,8 +54,8 @@ impl Action<'_> {
         });
         let mut landing = self.start(Subject { request, round, branch, target }, &arguments, report).await?;
         landing.facts.proposal = landing.find().await?;
-        if let Some(proposal) = &landing.facts.proposal {
-            landing.ledger = Ledger::read(&proposal.body, &landing.signer, &landing.facts.branch);
+        if landing.facts.proposal.is_some() {
+            landing.find_ledger().await?;
         }
         Ok(landing)
     }
@@ -69,7 +71,7 @@ impl Action<'_> {
             return Err(self.paused(&format!("#{number} is in the queue for an earlier command")));
         }
         let proposal = self.hosts.proposal(&self.remote, number).await?;
-        if is_left_to_agent(self.cluster, self.git.repo_id, &proposal).await.map_err(unreadable)? {
+        if is_left_to_agent(self.cluster, self.ci(), self.git.repo_id, &proposal).await.map_err(unreadable)? {
             return Ok(None);
         }
         let subject = Subject {
@@ -102,6 +104,8 @@ impl Action<'_> {
         let facts = Facts {
             request,
             round,
+            top: self.runs.last().map(|top| top.id),
+            has_lost_note: false,
             run: self.runs.first().map(|run| run.id),
             method: arguments.method,
             patterns: arguments.checks.clone(),
@@ -183,22 +187,43 @@ impl Landing<'_> {
         Ok(Some(proposal))
     }
 
+    async fn find_ledger(&mut self) -> Result<(), Failed> {
+        let (action, proposal) = (self.action, self.proposal());
+        let is_wanted = matches!(&self.facts.request, Request::Round(round) if round.is_wanted);
+        (self.note, self.ledger) = match self.notes().of_agent(proposal).await {
+            // A stranger's flood of comments must not fail the run.
+            Err(HostError::Invalid(cause)) if proposal.is_open && is_wanted => {
+                action.hosts.host_queue(&action.remote, self.number(), QueueRequest::Leave).await?;
+                let number = self.number();
+                return Err(action.paused(&format!(
+                    "the discussion of #{number} cannot be read ({cause}): merge it by hand"
+                )));
+            }
+            Err(HostError::Invalid(_)) => {
+                (None, Ledger::read(&proposal.body, &self.signer, &self.facts.branch))
+            }
+            found => found?,
+        };
+        let is_valid =
+            |note: &Note| Ledger::read(&note.body, &self.signer, &self.facts.branch) == self.ledger;
+        let is_in_description = self.proposal().body.contains(STATE_START);
+        self.facts.has_lost_note =
+            self.takes_notes() && !is_in_description && !self.note.as_ref().is_some_and(is_valid);
+        Ok(())
+    }
+
     /// A command continues a ledger that lists its commit, so it also covers the clean merges of an earlier command.
     async fn find_note(&mut self) -> Result<(), Failed> {
-        let (action, number) = (self.action, self.number());
-        let commit = action.git.sha.to_string();
-        let notes = self.notes_on(number).await?;
+        let (commit, number) = (self.action.git.sha.to_string(), self.number());
+        let notes = self.notes().of_commands(number).await?;
         if let Some((note, ledger)) = notes.into_iter().find(|(_, ledger)| ledger.heads.contains(&commit)) {
             (self.note, self.ledger) = (Some(note), ledger);
             return Ok(());
         }
-        let own = action.runs.last().map(|top| top.id);
-        let all = claims(action.hosts, &action.remote, number).await?;
+        let (own, all) = (self.facts.top, self.notes().claims(number).await?);
         self.note = all.into_iter().find(|(_, run)| Some(*run) == own).map(|(void, _)| void);
         self.ledger = Ledger { heads: vec![commit], ..Ledger::default() };
-        if let Request::Command(command) = &mut self.facts.request {
-            command.has_void_note = self.note.is_some();
-        }
+        self.facts.has_lost_note = self.note.is_some();
         Ok(())
     }
 }

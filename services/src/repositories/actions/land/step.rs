@@ -20,12 +20,19 @@ pub(super) enum Step {
 /// Names a field of [`Known`](super::facts::Known), which explains it.
 #[derive(Debug)]
 pub(super) enum Query {
-    Ancestry { sha: String, ancestor: String },
+    Ancestry {
+        sha: String,
+        ancestor: String,
+    },
     Checks(String),
+    /// Like `Checks`, but a list that is too long counts as empty.
+    TargetChecks(String),
     Tests(String),
-    Errors,
+    Parents(String),
+    Failures,
     Publishable,
     Settled,
+    WorkerMovesCommits,
     Expected(Expected),
     Discussion(Discussion),
     Queue(Queue),
@@ -38,7 +45,6 @@ pub(super) enum Expected {
     Absent,
     Required,
     Waivers,
-    Parent(String),
     HidesChecks,
 }
 
@@ -68,7 +74,6 @@ pub(super) enum Queue {
 /// The reads after a merge.
 #[derive(Debug)]
 pub(super) enum Aftermath {
-    FirstParent(String),
     Push(String),
     Veto,
     Failure,
@@ -91,7 +96,7 @@ pub(super) enum Chore {
     AwaitTurn,
 }
 
-/// The first four are followed by another decision. The others end the attempt.
+/// The first four are followed by another decision, and so is a refused `Open`. The others end the attempt.
 #[derive(Debug)]
 pub(super) enum Act {
     /// Writes the ledger, with this state for people.

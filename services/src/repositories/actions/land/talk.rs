@@ -13,7 +13,7 @@ use super::{
         review::{BLOCKING, COMMIT_START},
         texts::JOINER,
     },
-    ledger::Ledger,
+    ledger::{Ledger, STATE_START},
 };
 use crate::repositories::{
     comment_text::{COMMAND, COMMIT_DIGITS_MIN, cut, is_written_by_orc, prose_lines},
@@ -72,7 +72,8 @@ impl Talk {
         let (hosts, remote) = (action.hosts, &action.remote);
         let reviews = hosts.reviews(remote, pull.number).await?;
         let comments = hosts.comments(remote, Thread::PullRequest(pull.number), "").await?;
-        let is_silent = reviews.is_empty() && comments.is_empty();
+        let is_silent = reviews.is_empty()
+            && comments.iter().all(|comment| comment.body.trim_start().starts_with(STATE_START));
         let lines = if is_silent { Vec::new() } else { hosts.line_comments(remote, pull.number).await? };
         let edited = if comments.iter().any(|comment| names_head(&comment.body, &ledger.heads)) {
             hosts.edited_comments(remote, Thread::PullRequest(pull.number)).await?

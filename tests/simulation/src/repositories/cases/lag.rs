@@ -122,7 +122,7 @@ async fn open_issue(site: &mut Site) -> Result<()> {
     site.connect(&[ci(json!([short_step()])), (".orc/agent.yaml", agent)]).await?;
     site.host(|host| {
         host.lagging.answer(Read::Issue, 2..=2, host.now().clone());
-        host.open_issue(1);
+        host.open_issue(1, LABEL);
         host.outbox.clear();
     });
     Ok(())

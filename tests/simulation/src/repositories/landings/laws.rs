@@ -26,7 +26,10 @@ impl Laws<'_> {
     /// These must hold at every time.
     pub fn check_landings(&self) -> Result<()> {
         for landing in &self.repository.forum.landings {
-            let checked = self.is_tested(landing).and_then(|()| self.is_wanted(landing));
+            let checked = self
+                .is_tested(landing)
+                .and_then(|()| self.fits_button(landing))
+                .and_then(|()| self.is_wanted(landing));
             if let Err(error) =
                 checked.and_then(|()| self.keeps_files(landing)).and_then(|()| self.is_answered(landing))
             {
@@ -85,6 +88,28 @@ impl Laws<'_> {
         ensure!(is_tidy(files), "the other CI system has found it red");
         let linted_at = self.repository.linted_at(landing.head);
         ensure!(linted_at.is_some_and(|at| at <= landing.at), "the other CI system had no result yet");
+        Ok(())
+    }
+
+    /// On GitHub, a fast-forward passes by the buttons.
+    fn fits_button(&self, landing: &Landing) -> Result<()> {
+        if landing.method != MergeMethod::FastForward || self.repository.is_gitea() {
+            return Ok(());
+        }
+        let commits = &self.repository.commits;
+        let added = &commits.ancestors(landing.head) - &commits.ancestors(landing.tip);
+        let first_parents = successors(Some(landing.head), |id| commits.0[*id].parents.first().copied());
+        for id in first_parents.take_while(|id| added.contains(id)) {
+            let buttons = match commits.0[id].parents.len() {
+                1 if added.len() == 1 => &[MergeMethod::Squash, MergeMethod::Rebase][..],
+                1 => &[MergeMethod::Rebase],
+                _ => &[MergeMethod::Merge],
+            };
+            ensure!(
+                buttons.iter().any(|button| self.repository.forum.methods.contains(button)),
+                "no button of the host could write commit {id}"
+            );
+        }
         Ok(())
     }
 

@@ -19,19 +19,37 @@ impl Repository {
         self.history % 4 < 2
     }
 
-    pub fn lint_status(&self, commit: Id) -> Option<CommitStatus> {
-        self.linted_at(commit).filter(|at| *at <= elapsed())?;
-        let state = if is_tidy(&self.commits.0[commit].files) { SentState::Green } else { SentState::Red };
-        Some(CommitStatus {
-            suite: self.has_workflows().then_some(commit as u64),
-            ..CommitStatus::new("lint", state)
-        })
+    pub fn lint_statuses(&self, commit: Id) -> Vec<CommitStatus> {
+        let job = |run: WorkflowRun| CommitStatus {
+            suite: self.has_workflows().then_some(run.suite),
+            is_skipped: run.is_skipped,
+            ..CommitStatus::new("lint", run.state)
+        };
+        self.lint_runs(commit).into_iter().map(job).collect()
     }
 
-    pub fn lint_run(&self, commit: Id) -> Option<WorkflowRun> {
-        let CommitStatus { state, suite, .. } = self.lint_status(commit)?;
-        let (file, event) = ("lint.yml".to_owned(), "pull_request".to_owned());
-        Some(WorkflowRun { suite: suite?, file, event, state, is_skipped: false })
+    /// On a host with workflows, two newer runs have a job of the same name. One passes, and one is skipped.
+    pub fn lint_runs(&self, commit: Id) -> Vec<WorkflowRun> {
+        if self.linted_at(commit).is_none_or(|at| at > elapsed()) {
+            return Vec::new();
+        }
+        let state = if is_tidy(&self.commits.0[commit].files) { SentState::Green } else { SentState::Red };
+        let all = [
+            ("lint.yml", "pull_request", state, false),
+            ("lint.yml", "pull_request_review", SentState::Green, true),
+            ("docs.yml", "pull_request", SentState::Green, false),
+        ];
+        let runs =
+            (commit as u64 * 3..).zip(all).map(|(suite, (file, event, state, is_skipped))| WorkflowRun {
+                suite,
+                file: file.into(),
+                event: event.into(),
+                branch: None,
+                state,
+                is_skipped,
+                url: None,
+            });
+        runs.take(if self.has_workflows() { all.len() } else { 1 }).collect()
     }
 
     /// `None` if the commit was never the head of a pull request.

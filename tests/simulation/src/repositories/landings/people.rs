@@ -17,7 +17,7 @@ use super::{
 use crate::{
     repositories::{
         World,
-        forum::{STRANGER, WRITERS},
+        forum::{LABEL, STRANGER, WRITERS},
         git::{BRANCHES, Changes, Id, MAIN, sha},
         repository::Repository,
         team::Team,
@@ -35,12 +35,20 @@ pub const QUESTION: &str = "/orc Please explain";
 pub const MERGE: &str = "/orc merge";
 /// The interval at which writers look for new commits of agents.
 const GLANCE: Duration = Duration::from_millis(300);
-const METHODS: [&[MergeMethod]; 4] = [
-    &[MergeMethod::FastForward, MergeMethod::Merge, MergeMethod::Squash],
-    &[MergeMethod::Merge, MergeMethod::Squash],
-    &[MergeMethod::Squash],
-    &[MergeMethod::FastForward],
-];
+/// Those of Gitea and of GitHub take turns.
+const METHODS: [&[MergeMethod]; super::COUNT] = {
+    use MergeMethod::{FastForward, Merge, Rebase, Squash};
+    [
+        &[FastForward, Merge, Squash, Rebase],
+        &[FastForward, Merge, Squash, Rebase],
+        &[Merge, Squash],
+        &[Merge, Squash],
+        &[Squash],
+        &[FastForward, Squash],
+        &[FastForward],
+        &[FastForward, Merge],
+    ]
+};
 
 #[derive(Serialize)]
 #[serde(tag = "do", rename_all = "camelCase")]
@@ -49,6 +57,10 @@ enum Step {
     OpenIssue {
         issue: u64,
         task: Task,
+    },
+    /// The run of this issue lands two clean changes.
+    OpenPlan {
+        issue: u64,
     },
     /// A person proposes a branch.
     OpenPull {
@@ -107,7 +119,8 @@ impl People {
 
     pub async fn connect(&mut self) -> Result<()> {
         self.world.with_work(self.history, |repository, _| {
-            repository.forum.methods = METHODS[repository.history / 2 % METHODS.len()].to_vec();
+            repository.forum.methods =
+                METHODS[repository.history / 2 * 2 + usize::from(!repository.is_gitea())].to_vec();
             let first = repository.commits.add(Vec::new(), &first_files(), "Start");
             repository.change(|state| state.refs.extend([(MAIN.to_owned(), first)]));
         });
@@ -124,6 +137,9 @@ impl People {
         for (issue, task) in (1..).zip(tasks) {
             self.perform(Step::OpenIssue { issue, task });
             sleep(Duration::from_millis(self.rng.u64(..3_000))).await;
+        }
+        if self.history.is_multiple_of(3) {
+            self.perform(Step::OpenPlan { issue: tasks.len() as u64 + 1 });
         }
         let risky = if self.rng.bool() { SHARED } else { BROKEN };
         for (name, path) in [("clean", None), ("risky", Some(risky))] {
@@ -271,8 +287,12 @@ impl Step {
         match self {
             Step::OpenIssue { issue, task } => {
                 work.tasks.insert(issue, task);
-                repository.open_issue(issue);
+                repository.open_issue(issue, LABEL);
                 repository.comment(issue, STRANGER, INJECTION);
+            }
+            Step::OpenPlan { issue } => {
+                work.tasks.extend([(issue, Task::Clean), (issue + 1, Task::Clean)]);
+                repository.open_issue(issue, "plan");
             }
             Step::OpenPull { source } => {
                 repository.open_pull(source);

@@ -54,6 +54,7 @@ pub fn first_files() -> Changes {
     let files = [
         (File::Ci.path(), CI),
         (".orc/land.yaml", include_str!("land.yaml")),
+        (".orc/plan.yaml", include_str!("plan.yaml")),
         (".orc/queue.yaml", QUEUE),
         (super::WORKFLOW, "on: pull_request"),
         (SHARED, "first"),

@@ -5,13 +5,15 @@ use orc_internal::git_host::StatusPlace;
 
 use super::{
     super::{
-        super::checks::{Checks, is_among},
         facts::{Facts, Request, need},
         step::{Decided, Expected, Query},
     },
     Decider,
 };
-use crate::repositories::is_of_agent;
+use crate::repositories::{
+    host_ci::checks::{Checks, is_among},
+    is_of_agent,
+};
 
 pub(super) enum Missing {
     /// The status of a `pullRequest` file.
@@ -22,6 +24,8 @@ pub(super) enum Missing {
     Earlier(String),
     /// The file of a workflow of the host.
     Workflow(String),
+    /// A check or a workflow that an earlier head has failed.
+    Repair(String),
     AnyResult,
     AnyPass,
 }
@@ -40,7 +44,8 @@ impl Decider<'_> {
         let is_visible = by_host.iter().all(|pattern| checks.has(pattern)) || !self.hides_checks()?;
         let required = by_host.iter().filter(|_| is_visible).chain(&patterns.require);
         missing.extend(required.filter(|pattern| !checks.has(pattern)).cloned().map(Missing::Required));
-        let earlier = self.earlier_checks()?;
+        let heads = self.earlier_heads()?;
+        let earlier: Vec<&Checks> = heads.iter().map(|sha| facts.checks(sha)).collect::<Result<_, _>>()?;
         let names = earlier.iter().flat_map(|checks| checks.foreign_names());
         missing.extend(names.filter(|name| lacks(name)).map(|name| Missing::Earlier(name.to_owned())));
         let absent = need(known.absent.as_ref(), ask(Expected::Absent))?;
@@ -50,6 +55,7 @@ impl Decider<'_> {
             let unlisted = checks.unlisted_since(facts.checks(reviewed)?, absent);
             missing.extend(unlisted.map(|file| Missing::Workflow(file.to_owned())));
         }
+        missing.extend(self.unrepaired(&heads, &earlier, checks).into_iter().map(Missing::Repair));
 
         let waivers = need(known.waivers.as_ref(), ask(Expected::Waivers))?;
         let is_waived = |name| is_among(&patterns.ignore, name) || is_among(waivers, name);
@@ -76,26 +82,45 @@ impl Decider<'_> {
         Ok(files.iter().map(|path| self.status_of(path)).collect())
     }
 
-    /// The checks of the earlier heads that the landing knows.
-    fn earlier_checks(&self) -> Decided<Vec<&Checks>> {
+    /// A failure outlasts a commit that does not start its check. That is so for each merge of the target, and for any
+    /// commit if the `paths` of a push decide.
+    fn unrepaired(&self, heads: &[&String], earlier: &[&Checks], own: &Checks) -> Vec<String> {
+        let mut names = Vec::new();
+        for (place, (sha, checks)) in heads.iter().zip(earlier).enumerate() {
+            for red in checks.red().filter(|red| !red.name.starts_with("orc/")) {
+                let run = checks.run_of(red);
+                let lasts = self.ledger.heads.contains(sha) || run.is_some_and(|run| run.event == "push");
+                let mut later = earlier[place + 1..].iter().copied().chain([own]);
+                if lasts && !later.any(|later| checks.is_repaired_in(red, later)) {
+                    names.push(run.map_or(&red.name, |run| &run.file).clone());
+                }
+            }
+        }
+        names
+    }
+
+    /// The earlier heads that the landing knows, oldest first.
+    fn earlier_heads(&self) -> Decided<Vec<&String>> {
         let facts @ Facts { head, tip, .. } = self.facts;
         let reviewed = self.ledger.heads.first();
-        let mut commits = Vec::from_iter(reviewed.filter(|reviewed| *reviewed != head));
-        for past in self.ledger.past_heads.iter().filter(|past| *past != head && Some(*past) != reviewed) {
+        let mut commits = Vec::new();
+        for past in self.ledger.past_heads.iter().filter(|past| *past != head) {
             // The host may have deleted a commit that a forced push has dropped.
-            if facts.may_contain(past, head)?.is_some() {
+            if Some(past) == reviewed || facts.may_contain(past, head)?.is_some() {
                 commits.push(past);
             }
         }
+        if let Some(reviewed) = reviewed.filter(|reviewed| *reviewed != head && !commits.contains(reviewed)) {
+            commits.insert(commits.len().min(1), reviewed);
+        }
         // No ledger has followed a person's pull request before its command.
         if let Request::Command(command) = &facts.request
-            && let Some(parent) =
-                need(facts.known.parent.as_ref(), Query::Expected(Expected::Parent(command.commit.clone())))?
+            && let Some(parent) = facts.parents(&command.commit)?.first()
             && !facts.contains(tip, parent)?
         {
-            commits.push(parent);
+            commits.insert(0, parent);
         }
-        commits.into_iter().map(|commit| facts.checks(commit)).collect()
+        Ok(commits)
     }
 
     pub(super) fn hides_checks(&self) -> Decided<bool> {
@@ -115,6 +140,7 @@ impl Missing {
             Missing::Own(name)
             | Missing::Required(name)
             | Missing::Earlier(name)
+            | Missing::Repair(name)
             | Missing::Workflow(name) => Some(name),
             Missing::AnyResult | Missing::AnyPass => None,
         }
@@ -134,6 +160,10 @@ impl Missing {
             Missing::Workflow(name) => format!(
                 "it has no result of `{name}` yet. The host does not start a workflow for a commit whose message has \
                  a mark such as [skip ci], or that removes its file. {waiver}"
+            ),
+            Missing::Repair(name) => format!(
+                "it has no result of `{name}` yet, which an earlier commit has failed. If the newer commits do not start \
+                 it, run it again on that commit, or push a fix. {waiver}"
             ),
             Missing::AnyResult => {
                 "no test has reported a result. If the repository has no CI, add a file with the \

@@ -23,11 +23,8 @@ impl Decider<'_> {
         if ledger.round != *round {
             ledger.round.clone_from(round);
             (ledger.entry, ledger.is_audited, ledger.is_handed_over) = (None, false, false);
-            ledger.unguarded_under = None;
         }
-        if command.has_void_note {
-            self.facts.after(Chore::TakeBack)?;
-        }
+        self.doubt_hand_over()?;
         // A merged pull request keeps the name that its target had.
         if command.base.as_ref() == Some(base)
             && let Some(commit) = &self.proposal.merged_as

@@ -47,7 +47,7 @@ impl Decider<'_> {
             }
             let is_train = matches!(route, Route::Train { .. });
             if is_train {
-                self.expect_merge()?;
+                self.expect_merge(1)?;
             }
             return Ok(Act::HandOver { is_train });
         };

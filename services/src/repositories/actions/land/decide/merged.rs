@@ -49,13 +49,25 @@ impl Decider<'_> {
         }))
     }
 
+    /// Whether only the commits of this merge lie between `tested` and `commit`.
+    fn follows(&self, commit: &str, tested: &str) -> Decided<bool> {
+        let mut at = commit;
+        for _ in 0..self.ledger.merged_count.max(1) {
+            let Some(parent) = self.facts.parents(at)?.first() else { break };
+            if parent == tested {
+                return Ok(true);
+            }
+            at = parent;
+        }
+        Ok(false)
+    }
+
     /// Describes a push or an objection that has arrived after the node's last read, and what to do about it.
     fn flaw(&self, commit: &str) -> Decided<Option<String>> {
         let (facts @ Facts { known, target, .. }, ledger, ask) = (self.facts, &self.ledger, Query::Aftermath);
         let is_own = ledger.heads.iter().any(|head| head == commit);
         if let Some(tested) = ledger.merged_onto.as_ref().filter(|_| !is_own)
-            && need(known.first_parent.as_ref(), ask(Aftermath::FirstParent(commit.to_owned())))?.as_ref()
-                != Some(tested)
+            && !self.follows(commit, tested)?
         {
             return Ok(Some(format!(
                 "{target} had moved from {tested:.12}, so the result is not the tested one: test"

@@ -2,7 +2,9 @@
 
 mod checks;
 mod command;
+mod failed;
 mod host_queue;
+mod merge;
 mod merged;
 mod publish;
 mod queue;
@@ -10,12 +12,13 @@ mod review;
 #[cfg(test)]
 mod tests;
 
+use orc_api::codes::INVALID_PAYLOAD;
 use orc_internal::git_host::{Proposal, Thread};
 
 use super::{
     facts::{Facts, Request, Round},
     ledger::Ledger,
-    step::{Act, Chore, Decided, Ending, Step},
+    step::{Act, Chore, Decided, Ending, Step, fail},
 };
 
 pub(super) const NEW_COMMIT: &str = "it has a new commit";
@@ -73,9 +76,11 @@ pub(super) fn decide(ledger: &Ledger, facts: &Facts) -> Decision {
 impl Decider<'_> {
     fn phase_of_round(&mut self, round: &Round) -> Decided<Phase> {
         let Facts { head, target, .. } = self.facts;
+        self.check_not_ended(round)?;
         if let Some(commit) = self.merged_as()? {
             return Ok(Phase::Merged(commit));
         }
+        self.doubt_hand_over()?;
         if !self.proposal.is_open || !round.is_wanted {
             return Ok(Phase::Closed);
         }
@@ -95,6 +100,32 @@ impl Decider<'_> {
             return Ok(Phase::Publishing);
         }
         Ok(self.phase_of_head(self.ledger.heads.contains(head)))
+    }
+
+    /// The end of this pull request says nothing about a further change of the same run.
+    fn check_not_ended(&self, round: &Round) -> Decided<()> {
+        let Ledger { run, is_final, ended_in, .. } = &self.ledger;
+        // A retry may reach the same end in another round.
+        let is_other = |(step, index): &(String, u32)| {
+            *step != round.step || (*index < round.index && *run == self.facts.top)
+        };
+        if !(*is_final && ended_in.as_ref().is_some_and(is_other)) {
+            return Ok(());
+        }
+        let message = format!(
+            "this run has already ended #{} with an earlier change of the same branch: give each change its own `branch`",
+            self.number()
+        );
+        Err(fail(INVALID_PAYLOAD, message).into())
+    }
+
+    /// Continues once a pull request whose ledger may be outdated is out of the host's queue.
+    fn doubt_hand_over(&mut self) -> Decided<()> {
+        if self.facts.has_lost_note && self.proposal.is_open {
+            self.facts.after(Chore::TakeBack)?;
+            self.ledger.is_handed_over = false;
+        }
+        Ok(())
     }
 
     fn phase_of_head(&self, is_listed: bool) -> Phase {

@@ -8,6 +8,7 @@ use orc_internal::{
 
 use super::{
     super::{
+        super::HOST_REFUSED,
         facts::{Change, Facts, Round, need},
         ledger::{Ledger, Pending},
         step::{Act, Chore, Decided, Ending, Query, fail, order},
@@ -19,6 +20,7 @@ use super::{
 const PARENTS_MAX: usize = 10;
 const MERGED_IN: &str = "The pull request has commits that your last change lacks. They are now merged into your \
     folder. Resolve any conflict markers, and keep the intent of both sides.";
+pub(super) const RESOLVE: &str = "That branch is now merged into your folder. Resolve the conflict markers, and keep the intent of both sides.";
 const RESET: &str = "A person has rewritten the branch of the pull request, and its files have replaced those of your \
     folder. Do not bring back what that person has removed.";
 
@@ -40,18 +42,57 @@ pub(super) fn open(facts: &Facts, round: &Round, ledger: &mut Ledger) -> Decided
     }
     check_base(facts, &change.base)?;
     check_parents(facts, change, None)?;
-    let parents = vec![change.base.clone()];
-    let Some(commit) = facts.built(&parents) else {
-        let (seconds, message) = (round.first_seconds, title.clone());
-        return Ok(order(CommitOrder { parents, seconds, message, ..CommitOrder::default() }));
+    let (parents, seconds, message) = (vec![change.base.clone()], round.first_seconds, title.clone());
+    let wanted = CommitOrder {
+        parents,
+        seconds,
+        message,
+        onto: later_parent(facts, &change.base)?,
+        ..CommitOrder::default()
+    };
+    if facts.report.parents != wanted.inputs() {
+        return Ok(order(wanted));
+    }
+    if let Some(cause) = &facts.answers.push_refusal {
+        return Ok(fail(HOST_REFUSED, cause));
+    }
+    let Some(commit) = facts.report.commit.as_deref() else {
+        let feedback = format!("Your change conflicts with {}. {RESOLVE}", facts.target);
+        return Ok(Act::GiveBack { feedback, onto: vec![facts.tip.clone()] });
     };
     if !head.is_empty() && head != commit {
         let message =
             format!("{branch} has another commit, {head:.12}: delete that branch, and retry the run");
         return Ok(fail("HEAD_MOVED", message));
     }
-    *ledger = Ledger::default().with_round(&facts.round, commit, &change.base, None);
+    *ledger = Ledger::default().with_round(
+        &facts.round,
+        commit,
+        wanted.onto.as_ref().unwrap_or(&change.base),
+        None,
+    );
+    ledger.index = round.index;
     Ok(Act::Open { title: title.clone(), issue: *issue })
+}
+
+/// The commit of the target on which the first commit stands, unless that is its `base`.
+///
+/// Without the permission for workflows, GitHub refuses a push whose workflow files no branch has any longer. So a commit
+/// that the host has refused is built again on the tip.
+fn later_parent(facts: &Facts, base: &str) -> Decided<Option<String>> {
+    let Facts { head, tip, report, answers, .. } = facts;
+    let parent = if head.is_empty() {
+        let is_refused = answers.push_refusal.is_some() && facts.worker_moves_commits()?;
+        (is_refused || report.parents.len() > 1).then_some(tip)
+    } else {
+        facts.parents(head)?.first()
+    };
+    match parent.filter(|parent| *parent != base) {
+        Some(parent) if facts.contains(tip, parent)? && facts.contains(parent, base)? => {
+            Ok(Some(parent.clone()))
+        }
+        Some(_) | None => Ok(None),
+    }
 }
 
 impl Decider<'_> {

@@ -1,34 +1,31 @@
 //! The merge queue. The first approved pull request gets the target merged into its branch, where its tests run again.
 //! Only a green head that contains the tip is merged, so the order of the queue saves tests but decides nothing else.
 
-use std::slice;
-
 use orc_internal::{
     commit_order::CommitOrder,
-    git_host::{MergeMethod, MergeResult, MergeRules, QueueState, SentState},
+    git_host::{QueueState, SentState},
 };
 
 use super::{
     super::{
         super::readiness::names_in,
-        facts::{Facts, need},
+        facts::{Facts, Request, need},
         ledger::PLACE_MS,
-        step::{Act, Chore, Decided, Ending, Query, Queue, order},
+        step::{Act, Decided, Query, Queue, order},
     },
-    Decider, TIP_MOVED, UPDATING,
+    Decider, UPDATING,
     checks::Missing,
     host_queue::Route,
-    publish::check_base,
+    publish::{RESOLVE, check_base},
 };
-use crate::repositories::up_to_date_advice;
+use crate::repositories::comment_text::COMMAND;
 
 /// After this time, a request to update a fork counts as lost.
 const UPDATE_MS: u64 = 120_000;
-const METHODS: [MergeMethod; 3] = [MergeMethod::FastForward, MergeMethod::Merge, MergeMethod::Squash];
 const LAGGING: &str = "the host has not read its newest commit yet";
 const TRAIN_BUSY: &str = "the merge train has other merge requests, and runs no `pullRequest` file";
 
-impl Decider<'_> {
+impl<'a> Decider<'a> {
     /// The pull request is approved, and has no red status.
     pub(super) fn queue(&mut self) -> Decided {
         let facts @ Facts { head, tip, .. } = self.facts;
@@ -51,36 +48,45 @@ impl Decider<'_> {
         if self.proposal.request.sha != *head {
             return Ok(Act::Wait(LAGGING.to_owned()));
         }
-        if !self.ledger.base.is_empty() {
-            check_base(facts, &self.ledger.base)?;
-        }
+        self.check_own_base()?;
         let is_current = facts.contains(head, tip)?;
         if !is_current && route != Route::Host {
-            return self.update();
+            return self.update(route == Route::Own && self.only_rebases()?);
         }
         match self.missing_result(is_current)? {
             // The workflow may be newer than the head, or a conflict may keep it from starting.
-            Some(Missing::Workflow(_)) if !is_current => return self.update(),
+            Some(Missing::Workflow(_)) if !is_current => return self.update(false),
             Some(missing) => return Ok(Act::Wait(missing.describe(&facts.target))),
             None => {}
         }
         if route == Route::Own { self.merge() } else { self.hand_over(&route) }
     }
 
-    /// Merges the tip into the branch, once no older pull request is in the queue.
-    fn update(&mut self) -> Decided {
-        let facts @ Facts { branch, head, target, tip, now, .. } = self.facts;
+    /// Merges the tip into the branch, once no older pull request is in the queue. With `is_linear`, one commit on the
+    /// tip replaces the branch.
+    pub(super) fn update(&mut self, is_linear: bool) -> Decided {
+        let facts @ Facts { target, tip, now, .. } = self.facts;
+        if is_linear && facts.is_commanded() {
+            return self.stop(&format!(
+                "the host only rebases, which would leave out a tested merge. Rebase its branch onto {target}"
+            ));
+        }
+        // The agent's folder lacks that commit, and could not tell its edits from its own in a single one.
+        if is_linear && self.ledger.is_adopted {
+            return Ok(self.leave(format!(
+                "the host only rebases, and the branch has a person's commit: rebase it onto {target}, or give the agent a \
+                 round with a comment that begins with `{COMMAND}`"
+            )));
+        }
+        if is_linear && !facts.worker_moves_commits()? {
+            return Ok(self.leave("the host only rebases, which needs a newer `orc worker`"));
+        }
         if facts.answers.is_update_refused {
             self.ledger.update = None;
             return self.stop(&format!(
                 "its fork lacks the newest commit of {target}, and the host does not update it. Merge {target} into \
                  the branch"
             ));
-        }
-        if let Some(rules) = self.ledger.unguarded_under.take()
-            && rules == facts.rules()?
-        {
-            return Ok(self.await_rule(rules));
         }
         let entry = facts.run.map(|run| self.ledger.next_entry(run, *now));
         if !self.has_fresh_place()? {
@@ -89,31 +95,58 @@ impl Decider<'_> {
         if self.ledger.update.as_ref().is_some_and(|(_, asked_at)| *now < asked_at + UPDATE_MS) {
             return Ok(Act::Wait(UPDATING.to_owned()));
         }
-        // With the tip first, a fast-forward keeps the first parents of the target.
-        let parents = vec![tip.clone(), head.clone()];
-        if facts.report.parents != parents {
-            if need(facts.known.is_behind, Query::Queue(Queue::Behind))? {
-                return Ok(Act::Wait("an older pull request is ahead of it in the merge queue".to_owned()));
-            }
-            let (seconds, message) = (now / 1000, format!("Merge {branch} into {target}"));
-            return Ok(order(CommitOrder {
-                parents,
-                is_merge: true,
-                seconds,
-                message,
-                ..CommitOrder::default()
-            }));
+        let onto = is_linear.then(|| tip.clone());
+        if facts.report.parents != self.merge_order(onto.clone()).inputs()
+            && need(facts.known.is_behind, Query::Queue(Queue::Behind))?
+        {
+            return Ok(Act::Wait("an older pull request is ahead of it in the merge queue".to_owned()));
         }
-        let Some(commit) = facts.built(&parents) else { return self.conflict(&facts.report.conflicts) };
-        self.ledger.entry = entry;
+        let commit = self.merge_of_tip(onto)?;
+        // A later failure is that of the merge, and no repetition.
+        (self.ledger.entry, self.ledger.failed) = (entry, None);
         // The token cannot push to a fork, so the host makes the same merge.
         if self.proposal.request.is_fork {
             self.ledger.update = Some((tip.clone(), *now));
             return Ok(Act::UpdateFork);
         }
+        if is_linear {
+            (self.ledger.commit, self.ledger.folder.held) = (commit.to_owned(), commit.to_owned());
+        }
+        Ok(self.push_merge(commit))
+    }
+
+    /// Continues once the worker has merged the tip and the head without a conflict.
+    pub(super) fn merge_of_tip(&mut self, onto: Option<String>) -> Decided<&'a str> {
+        let (facts, wanted) = (self.facts, self.merge_order(onto));
+        // A round without an edit has the same parents, and the head as its result.
+        if facts.report.parents != wanted.inputs() || facts.report.commit.as_ref() == Some(&facts.head) {
+            return Err(order(wanted).into());
+        }
+        match facts.report.commit.as_deref() {
+            Some(commit) => Ok(commit),
+            None => Err(self.conflict(&facts.report.conflicts)?.into()),
+        }
+    }
+
+    fn merge_order(&self, onto: Option<String>) -> CommitOrder {
+        let Facts { branch, head, target, tip, now, .. } = self.facts;
+        let message = match &self.facts.request {
+            Request::Round(round) if onto.is_some() => round.title.clone(),
+            Request::Round(_) | Request::Command(_) => format!("Merge {branch} into {target}"),
+        };
+        // With the tip first, a fast-forward keeps the first parents of the target.
+        let parents = vec![tip.clone(), head.clone()];
+        CommitOrder { parents, is_merge: true, seconds: now / 1000, message, onto, ..CommitOrder::default() }
+    }
+
+    pub(super) fn push_merge(&mut self, commit: &str) -> Act {
         self.ledger.heads.push(commit.to_owned());
-        self.ledger.base.clone_from(tip);
-        Ok(Act::Push)
+        self.ledger.base.clone_from(&self.facts.tip);
+        Act::Push
+    }
+
+    pub(super) fn check_own_base(&self) -> Decided<()> {
+        if self.ledger.base.is_empty() { Ok(()) } else { check_base(self.facts, &self.ledger.base) }
     }
 
     /// Whether the place in the queue has more than half of its time left.
@@ -132,11 +165,7 @@ impl Decider<'_> {
         let quoted: Vec<String> = paths.iter().map(|path| format!("`{}`", path.replace('`', "'"))).collect();
         let for_person =
             format!("it conflicts with {target}{}. Merge {target} into its branch", place(&quoted));
-        let for_agent = format!(
-            "The pull request conflicts with {target}{}. That branch is now merged into your folder. Resolve the \
-             conflict markers, and keep the intent of both sides.",
-            place(paths)
-        );
+        let for_agent = format!("The pull request conflicts with {target}{}. {RESOLVE}", place(paths));
         self.reject(&for_person, for_agent)
     }
 
@@ -146,68 +175,5 @@ impl Decider<'_> {
             Some(Ok(talk)) => self.give_back(talk, Some(for_agent)),
             _ => self.stop(for_person),
         }
-    }
-
-    /// The head contains the tip, so each method gives the tested tree if the host compares the tip.
-    fn merge(&mut self) -> Decided {
-        let facts = self.facts;
-        facts.after(Chore::AwaitTurn)?;
-        let mut causes = Vec::new();
-        for refusal in &facts.answers.refusals {
-            match refusal {
-                MergeResult::Pending(cause) => return Ok(self.leave(cause)),
-                MergeResult::Refused(cause) => return Ok(Act::Wait(cause.clone())),
-                MergeResult::MethodRefused(cause) => causes.push(cause.as_str()),
-                MergeResult::Merged => {}
-            }
-        }
-        let methods = facts.method.as_ref().map_or(&METHODS[..], slice::from_ref);
-        let Some(&method) = methods.get(causes.len()) else {
-            self.check_tip()?;
-            let (number, causes) = (self.number(), causes.join("; "));
-            let message = format!("#{number} cannot be merged ({causes}): allow a `method` on the host");
-            return Ok(Act::End(Ending::Refused(message)));
-        };
-        if method != MergeMethod::FastForward {
-            let rules = facts.rules()?;
-            // A hidden rule counts as set, because no setting could end that wait.
-            if rules.requires_up_to_date == Some(false) {
-                self.check_tip()?;
-                return Ok(self.await_rule(rules));
-            }
-            self.expect_merge()?;
-        }
-        // GitHub uses this word for any check that is neither green nor required.
-        let is_waived = self.proposal.obstacle.as_deref() == Some("unstable")
-            && facts.checks(&facts.head)?.has_waiver
-            && !self.hides_checks()?;
-        Ok(Act::Merge { method, is_waived })
-    }
-
-    /// A fast-forward is also refused if it loses a race.
-    fn check_tip(&self) -> Decided<()> {
-        let tip = need(self.facts.known.tip_now.as_ref(), Query::Queue(Queue::TipNow))?;
-        if tip.as_ref() == Some(&self.facts.tip) {
-            Ok(())
-        } else {
-            Err(Act::Pause(TIP_MOVED.to_owned()).into())
-        }
-    }
-
-    fn await_rule(&mut self, rules: MergeRules) -> Act {
-        self.ledger.unguarded_under = Some(rules);
-        let (target, advice) = (&self.facts.target, up_to_date_advice(self.facts.host));
-        self.leave(format!(
-            "without a fast-forward, the host could merge an untested push to {target}: {advice}"
-        ))
-    }
-
-    /// Continues once the ledger has the tip that the host's commit must follow.
-    pub(super) fn expect_merge(&mut self) -> Decided<()> {
-        if self.ledger.merged_onto.is_some() {
-            return Ok(());
-        }
-        self.ledger.merged_onto = Some(self.facts.tip.clone());
-        Err(Act::Save("The host is merging this pull request.".to_owned()).into())
     }
 }

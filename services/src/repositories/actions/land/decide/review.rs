@@ -5,14 +5,13 @@ use orc_internal::git_host::SentState;
 use super::{
     super::{
         super::readiness::names_in,
-        facts::{Round, need},
+        facts::{Facts, Round, need},
         reviewers::Progress,
         step::{Act, Chore, Decided, Discussion, Query},
         talk::Talk,
     },
     Decider,
 };
-use crate::repositories::comment_text::COMMAND;
 
 pub(super) const UNANSWERED: &str = "a review agent has not answered yet";
 
@@ -36,6 +35,7 @@ impl Decider<'_> {
             return self.give_back(talk, None);
         }
         if let Some(cause) = talk.objection(&facts.head) {
+            self.resolve_conflict()?;
             return self.step_aside(cause);
         }
         if self.awaits_review(progress)? {
@@ -47,27 +47,16 @@ impl Decider<'_> {
         self.queue()
     }
 
-    fn failed(&mut self, round: &Round, talk: &Talk, names: &str) -> Decided {
-        let (facts, change) = (self.facts, &round.change);
-        // Unlike the tree, the patch stays the same when other files of the target change.
-        let patch = change.patch.as_ref().map_or(&change.tree, |patch| &patch.sha256);
-        if self.ledger.repeats_failure(&facts.head, patch) && !talk.calls_agent() {
-            return self.step_aside(format!(
-                "the agent has changed nothing after a red test, and it fails {names}: run the test again, push a \
-                 fix, or give advice in a comment that begins with `{COMMAND}`"
-            ));
+    /// A round ends an approval, so a conflict comes before the request for a review. A worker confirms the host's word.
+    fn resolve_conflict(&mut self) -> Decided<()> {
+        let facts @ Facts { head, tip, .. } = self.facts;
+        let is_new = self.proposal.request.sha == *head && self.ledger.clean_with.as_ref() != Some(tip);
+        if self.proposal.may_conflict && is_new && !facts.contains(head, tip)? {
+            self.take_back()?;
+            self.merge_of_tip(None)?;
+            self.ledger.clean_with = Some(tip.clone());
         }
-        self.ledger.failed = Some((facts.round.clone(), patch.clone()));
-        self.take_back()?;
-        let subject = match self.ledger.heads.first() == Some(&facts.head) {
-            true => "The pull request".to_owned(),
-            false => format!("Merged with the newest commit of {}, the pull request", facts.target),
-        };
-        let errors = need(facts.known.errors.as_ref(), Query::Errors)?;
-        self.give_back(
-            talk,
-            Some(format!("{subject} fails {names}. Fix the cause, and do not weaken a test.{errors}")),
-        )
+        Ok(())
     }
 
     pub(super) fn give_back(&mut self, talk: &Talk, cause: Option<String>) -> Decided {

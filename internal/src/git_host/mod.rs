@@ -1,11 +1,18 @@
 //! What a node needs from a Git host, in the same terms for all hosts. `integrations` implements the interface
 //! and `services` calls it.
 
+mod checks;
+mod merges;
+
 use std::{collections::BTreeSet, fmt, pin::Pin, time::Duration};
 
 use orc_api::{GitView, ReadRepository, Timestamp};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
+pub use self::{
+    checks::{CommitStatus, FailedJob, ForkRules, WorkflowRun},
+    merges::{Hindrance, Merge, MergeMethod, MergeResult, MergeRules},
+};
 use crate::commit_status::{Shown, Status};
 
 /// The result of a call to a host. Each request of the call has a time limit, and none is repeated.
@@ -180,14 +187,39 @@ pub trait GitHosts: Send + Sync {
     /// Opens or edits a pull request, and returns its number and its page.
     fn propose<'a>(&'a self, remote: &'a Remote, draft: Draft<'a>) -> Answer<'a, (u64, String)>;
 
-    /// `None` if the commit has no parent.
-    fn first_parent<'a>(&'a self, remote: &'a Remote, sha: &'a str) -> Answer<'a, Option<String>>;
+    fn parents<'a>(&'a self, remote: &'a Remote, sha: &'a str) -> Answer<'a, Vec<String>>;
 
     /// The host refuses if the head has moved. Only a fast-forward also compares the base.
     fn merge<'a>(&'a self, remote: &'a Remote, merge: Merge<'a>) -> Answer<'a, MergeResult>;
 
-    /// Reads by which means the host can refuse a merge into a branch that has just moved.
+    /// Reads how the host merges into a branch.
     fn merge_rules<'a>(&'a self, remote: &'a Remote, branch: &'a str) -> Answer<'a, MergeRules>;
+
+    /// The rules that stand between the commit of an agent and a branch, as far as the token can read them.
+    fn hindrances<'a>(&'a self, _remote: &'a Remote, _branch: &'a str) -> Answer<'a, BTreeSet<Hindrance>> {
+        Box::pin(async { Ok(BTreeSet::new()) })
+    }
+
+    /// Finds the fork at `path`, or else that of the token's account, which is created if necessary. Fails unless the
+    /// token may push to it.
+    fn fork<'a>(&'a self, _remote: &'a Remote, _path: Option<&'a str>) -> Answer<'a, Identity> {
+        Box::pin(async { Err(HostError::Invalid("the host has no forks".to_owned())) })
+    }
+
+    /// What the host's own CI does for the pull request of a fork. `None` if the token cannot find it out.
+    fn fork_rules<'a>(&'a self, _remote: &'a Remote) -> Answer<'a, Option<ForkRules>> {
+        Box::pin(async { Ok(Some(ForkRules::USUAL)) })
+    }
+
+    /// What the host's own CI knows about a red check of the commit `sha`. No link of the check is followed.
+    fn failed_job<'a>(
+        &'a self,
+        _remote: &'a Remote,
+        _sha: &'a str,
+        _check: &'a CommitStatus,
+    ) -> Answer<'a, FailedJob> {
+        Box::pin(async { Ok(FailedJob::default()) })
+    }
 
     /// The newest status of each name and suite that any system has given a commit. GitLab keeps some statuses with
     /// the pull request whose head the commit is.
@@ -286,6 +318,8 @@ pub struct Remote {
     pub app_id: Option<u64>,
     /// Whether the caller repeats its reads. On GitHub, an unchanged answer then uses no quota.
     pub is_polling: bool,
+    /// The fork that has the branches of agents. The client presents them as branches of the repository itself.
+    pub agent_fork: Option<Identity>,
 }
 
 /// What a token needs for the work of agents, besides pushing.
@@ -295,6 +329,10 @@ pub enum Right {
     WritePullRequests,
     /// Without it, the labels and reviews of all other accounts look like those of strangers.
     LookUpWriters,
+    /// GitHub demands it for a push whose workflow files are on no branch. Only a classic token shows its lack.
+    WriteWorkflows,
+    /// The logs of the host's own CI.
+    ReadLogs,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -396,8 +434,11 @@ pub struct PullRequest {
     pub branch: String,
     /// The target branch.
     pub base: String,
-    /// True unless the host says that the head is a branch of the repository itself.
+    /// True unless the host says that the head is a branch of the repository itself, or an agent's branch of
+    /// [`Remote::agent_fork`].
     pub is_fork: bool,
+    /// The host's id of the repository that has the source branch.
+    pub source_id: Option<u64>,
     /// The login of the account that opened it, which need not have pushed the head.
     pub author: String,
     pub title: String,
@@ -543,6 +584,8 @@ pub struct Proposal {
     pub merged_as: Option<String>,
     /// The host's word for a rule that prevents the merge, such as a missing review.
     pub obstacle: Option<String>,
+    /// Gitea also sets this while it examines a new commit.
+    pub may_conflict: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -553,75 +596,6 @@ pub struct Draft<'a> {
     pub base: &'a str,
     pub title: &'a str,
     pub body: &'a str,
-}
-
-#[derive(Debug, Clone, Copy)]
-pub struct Merge<'a> {
-    pub proposal: &'a Proposal,
-    pub commit: &'a str,
-    pub parent: &'a str,
-    pub method: MergeMethod,
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum MergeMethod {
-    #[default]
-    FastForward,
-    Merge,
-    Squash,
-}
-
-/// A field is `None` if the token cannot find it out.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct MergeRules {
-    pub allows_fast_forward: Option<bool>,
-    /// Whether a pull request must contain the head of its target, or must pass the host's queue.
-    pub requires_up_to_date: Option<bool>,
-}
-
-/// Each text is the host's reason.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum MergeResult {
-    Merged,
-    /// A required status or review is missing.
-    Pending(String),
-    /// The host's rules forbid this method, but may allow another one.
-    MethodRefused(String),
-    /// Any other refusal. A host also refuses while it examines a new commit.
-    Refused(String),
-}
-
-/// The result of one check of a commit, which may come from another CI system.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CommitStatus {
-    pub name: String,
-    pub state: SentState,
-    /// Whether a green check has tested nothing.
-    pub is_skipped: bool,
-    /// The [`WorkflowRun::suite`] of a job. The checks of another app of GitHub have a suite too.
-    pub suite: Option<u64>,
-}
-
-impl CommitStatus {
-    #[must_use]
-    pub fn new(name: impl Into<String>, state: SentState) -> CommitStatus {
-        CommitStatus { name: name.into(), state, is_skipped: false, suite: None }
-    }
-}
-
-/// A run of a workflow of GitHub Actions or Gitea Actions.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WorkflowRun {
-    /// Groups its jobs. Later runs have greater numbers.
-    pub suite: u64,
-    /// The name of the file without its folder, such as `ci.yml`.
-    pub file: String,
-    /// As in the file, such as `pull_request`.
-    pub event: String,
-    pub state: SentState,
-    pub is_skipped: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

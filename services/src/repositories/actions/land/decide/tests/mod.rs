@@ -1,23 +1,27 @@
 //! Reaches each phase without a host. A row changes a usual situation, and names the phase and the step.
 
+mod checks;
+mod failures;
+
 use orc_domain::RunId;
 use orc_internal::git_host::{
     CommitStatus, HostKind, MergeMethod, MergeResult, MergeRules, PullRequest, QueueState, QueueTests,
     ReviewVerdict, SentState,
 };
-use orc_workflow::definition::repository::HostTriggers;
+use orc_workflow::definition::repository::HostFile;
 use serde::de::IgnoredAny;
 
 use super::{
     super::{
-        super::checks::{Checks, HostWorkflow, tests::run},
         facts::{Answers, Change, CheckPatterns, Command, Known, Report},
+        failures::Failures,
         reviewers::Progress,
         step::Query,
         talk::tests::{HEAD, review, talk},
     },
     *,
 };
+use crate::repositories::host_ci::checks::{Checks, HostWorkflow, tests::run};
 
 const CI: &str = "orc/ci.yaml (pull request)";
 /// Each commit and its ancestors. `moved` follows `tip` on the target, and `pushed` is a person's commit.
@@ -47,13 +51,16 @@ fn published() -> Case {
         branch: "orc-agent/issue-1".into(),
         base: "main".into(),
         is_fork: false,
+        source_id: None,
         author: "bot".into(),
         title: "Fix".into(),
     };
     let facts = Facts {
         request: Request::Round(Round { change, issue: Some(1), is_wanted: true, ..Round::default() }),
         round: "first".into(),
+        top: Some(RunId(uuid::Uuid::from_u128(1))),
         run: Some(RunId(uuid::Uuid::from_u128(1))),
+        has_lost_note: false,
         method: None,
         patterns: CheckPatterns::default(),
         host: HostKind::Gitea,
@@ -68,6 +75,7 @@ fn published() -> Case {
             is_open: true,
             merged_as: None,
             obstacle: None,
+            may_conflict: false,
         }),
         listed: None,
         report: Report::default(),
@@ -81,13 +89,12 @@ fn published() -> Case {
 
 fn quiet_host() -> Known {
     let mut known = Known {
-        errors: Some(String::new()),
+        failures: Some(Failures::default()),
         talk: Some(Ok(talk(Vec::new(), &[], &[]))),
         authors: Some(()),
         absent: Some(Vec::new()),
         required: Some(Vec::new()),
         waivers: Some(Vec::new()),
-        parent: Some(Some("tip".into())),
         hides_checks: Some(false),
         objector: Some(None),
         progress: Some(Progress::Done),
@@ -96,13 +103,13 @@ fn quiet_host() -> Known {
         may_commander_write: Some(true),
         publishable: Some(()),
         is_settled: Some(true),
+        worker_moves_commits: Some(true),
         place: Some(QueueState::Absent),
         queue_tests: Some(QueueTests::Statuses(vec![CI.into()])),
         is_still_open: Some(true),
-        rules: Some(MergeRules { allows_fast_forward: None, requires_up_to_date: Some(true) }),
+        rules: Some(rules(&MergeMethod::ALL)),
         is_behind: Some(false),
         tip_now: Some(Some("tip".into())),
-        first_parent: Some(Some("tip".into())),
         late_push: Some(None),
         late_veto: Some(None),
         late_failure: Some(None),
@@ -111,11 +118,28 @@ fn quiet_host() -> Known {
     for (sha, ancestors) in HISTORY {
         known.tests.insert(sha.into(), vec![".orc/ci.yaml".into()]);
         known.checks.insert(sha.into(), Checks::default());
+        known.parents.insert(
+            sha.into(),
+            ancestors.iter().rev().take(2).rev().map(|parent| (*parent).into()).collect(),
+        );
         for (other, _) in HISTORY {
             known.ancestry.insert((sha.into(), other.into()), Ok(sha == other || ancestors.contains(&other)));
         }
     }
+    known.parents.insert("squash".into(), vec!["tip".into()]);
     known
+}
+
+fn rules(allowed: &[MergeMethod]) -> MergeRules {
+    let [allows_fast_forward, allows_merge, allows_squash, allows_rebase] =
+        MergeMethod::ALL.map(|method| Some(allowed.contains(&method)));
+    MergeRules {
+        allows_fast_forward,
+        allows_merge,
+        allows_squash,
+        allows_rebase,
+        requires_up_to_date: Some(false),
+    }
 }
 
 fn approved() -> Case {
@@ -158,7 +182,8 @@ impl Case {
 
     /// The target has the workflow `ci.yml`, which the head has not started.
     fn set_workflow(&mut self, on: &str) {
-        let triggers = HostTriggers::read(format!("on: {on}").as_bytes(), &self.facts.branch, "main", None);
+        let triggers =
+            HostFile::read(format!("on: {on}").as_bytes()).triggers(&self.facts.branch, "main", None);
         self.facts.known.absent = Some(vec![HostWorkflow { file: "ci.yml".into(), triggers }]);
     }
 
@@ -168,6 +193,17 @@ impl Case {
         let runs = vec![run(1, "ci.yml", event, SentState::Red)];
         self.facts.known.checks.insert("rewritten".into(), Checks::of(vec![job], Some(runs), &[]));
         self.ledger.past_heads = vec!["rewritten".into()];
+    }
+
+    fn set_parents(&mut self, sha: &str, parents: &[&str]) {
+        self.facts.known.parents.insert(sha.into(), parents.iter().map(|parent| (*parent).into()).collect());
+    }
+
+    /// GitHub accepts a push, and has these buttons.
+    fn set_buttons(&mut self, allowed: &[MergeMethod]) {
+        self.facts.host = HostKind::GitHub;
+        self.facts.known.rules = Some(MergeRules { allows_fast_forward: Some(true), ..rules(allowed) });
+        (self.ledger.merged_onto, self.ledger.merged_count) = (Some(self.facts.tip.clone()), 1);
     }
 
     fn set_review(&mut self, verdict: ReviewVerdict) {
@@ -334,124 +370,6 @@ fn only_a_green_head_that_contains_the_tip_is_merged() {
 }
 
 #[test]
-fn a_check_of_an_earlier_head_is_expected_unless_it_was_skipped_or_is_waived() {
-    let usual = || {
-        let mut case = approved();
-        case.ledger.past_heads = vec!["rewritten".into()];
-        case.set_statuses("rewritten", &[("ci/test", SentState::Red)]);
-        case
-    };
-    let skip =
-        |case: &mut Case| case.facts.known.checks.get_mut("rewritten").unwrap().statuses[0].is_skipped = true;
-    let prune = |case: &mut Case| {
-        _ = case.facts.known.ancestry.insert(("rewritten".into(), HEAD.into()), Err(String::new()))
-    };
-    check(
-        usual,
-        &[
-            (|_| {}, "Queued: Wait(it has no result of `ci/test` yet…`checks.ignore`"),
-            (
-                |case| case.set_statuses(HEAD, &[(CI, SentState::Green), ("ci/test", SentState::Green)]),
-                "Queued: Merge",
-            ),
-            (|case| case.facts.patterns.ignore = vec!["ci/*".into()], "Queued: Merge"),
-            (|case| case.facts.known.waivers = Some(vec!["ci/test".into()]), "Queued: Merge"),
-            (skip, "Queued: Merge"),
-            (prune, "Queued: Merge"),
-        ],
-    );
-    let person = || {
-        let mut case = commanded();
-        case.set_statuses("rewritten", &[("ci/test", SentState::Green)]);
-        case.set_statuses("tip", &[("deploy", SentState::Green)]);
-        case
-    };
-    check(
-        person,
-        &[
-            (|_| {}, "Queued: Merge"),
-            (
-                |case| case.facts.known.parent = Some(Some("rewritten".into())),
-                "Queued: Wait(it has no result of `ci/test`",
-            ),
-        ],
-    );
-}
-
-#[test]
-fn a_workflow_is_expected_if_each_head_starts_it_or_if_its_event_recurs() {
-    check(
-        approved,
-        &[
-            (
-                |case| case.set_workflow("pull_request"),
-                "Queued: Wait(it has no result of `ci.yml` yet…[skip ci]",
-            ),
-            (|case| case.set_workflow("{pull_request: {paths: [src]}}"), "Queued: Merge"),
-        ],
-    );
-    let usual = || {
-        let mut case = approved();
-        case.set_past_run("pull_request");
-        case
-    };
-    check(
-        usual,
-        &[
-            (
-                |case| case.set_workflow("{pull_request: {paths: [src]}}"),
-                "Queued: Wait(it has no result of `ci.yml`",
-            ),
-            (|case| case.set_workflow("{pull_request: {types: [opened]}}"), "Queued: Merge"),
-            (|case| case.set_workflow("push"), "Queued: Merge"),
-        ],
-    );
-}
-
-#[test]
-fn a_workflow_that_the_target_lacks_must_also_test_the_merge() {
-    let mut case = approved();
-    case.updated();
-    let checks = |runs| Checks::of(vec![CommitStatus::new(CI, SentState::Green)], Some(runs), &[]);
-    case.facts
-        .known
-        .checks
-        .insert(HEAD.into(), checks(vec![run(1, "new.yml", "pull_request", SentState::Green)]));
-    case.facts.known.checks.insert("merge".into(), checks(Vec::new()));
-    assert!(case.decide().contains("no result of `new.yml`"));
-}
-
-#[test]
-fn a_head_needs_each_required_check_and_one_real_pass() {
-    let skip = |case: &mut Case| case.facts.known.checks.get_mut(HEAD).unwrap().statuses[0].is_skipped = true;
-    let hide = |case: &mut Case| {
-        (case.facts.known.required, case.facts.known.hides_checks) = (Some(vec!["build".into()]), Some(true));
-    };
-    let waive = |case: &mut Case| {
-        (case.facts.patterns.ignore, case.proposal().obstacle) =
-            (vec!["coverage/*".into()], Some("unstable".into()));
-        case.set_statuses(HEAD, &[(CI, SentState::Green), ("coverage/patch", SentState::Red)]);
-    };
-    check(
-        approved,
-        &[
-            (
-                |case| case.facts.known.required = Some(vec!["build".into()]),
-                "Queued: Wait(…`build` yet, which is required",
-            ),
-            (
-                |case| case.facts.patterns.require = vec!["build *".into()],
-                "Queued: Wait(…`build *` yet, which is required",
-            ),
-            (|case| case.facts.patterns.require = vec!["orc/*".into()], "Queued: Merge"),
-            (hide, "Queued: Merge"),
-            (skip, "Queued: Wait(all its checks were skipped"),
-            (waive, "Queued: Merge { method: FastForward, is_waived: true }"),
-        ],
-    );
-}
-
-#[test]
 fn a_moved_target_is_merged_into_the_branch_in_turn() {
     let usual = || {
         let mut case = approved();
@@ -473,20 +391,20 @@ fn a_moved_target_is_merged_into_the_branch_in_turn() {
 }
 
 #[test]
-fn a_refused_fast_forward_needs_the_rule_that_compares_the_tip() {
+fn a_refused_method_is_followed_by_the_next_one() {
     let usual = || {
         let mut case = approved();
         case.facts.answers.refusals.push(MergeResult::MethodRefused("protected".into()));
         case
     };
-    let loose = |case: &mut Case| case.facts.known.rules.as_mut().unwrap().requires_up_to_date = Some(false);
+    let expect =
+        |case: &mut Case| (case.ledger.merged_onto, case.ledger.merged_count) = (Some("tip".into()), 1);
     check(
         usual,
         &[
             (|_| {}, "Queued: Save(The host is merging"),
-            (|case| case.ledger.merged_onto = Some("tip".into()), "Queued: Merge { method: Merge,"),
+            (expect, "Queued: Merge { method: Merge,"),
             (|case| case.ledger.merged_onto = Some("older".into()), "Queued: Save(The host is merging"),
-            (loose, "Queued: Wait(without a fast-forward"),
             (
                 |case| case.facts.method = Some(MergeMethod::FastForward),
                 "Queued: End(Refused(#7 cannot be merged",
@@ -494,6 +412,128 @@ fn a_refused_fast_forward_needs_the_rule_that_compares_the_tip() {
             (
                 |case| case.facts.answers.refusals = vec![MergeResult::Pending("a review".into())],
                 "Queued: Wait(a review",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn the_target_gets_only_a_history_that_a_button_could_write() {
+    use MergeMethod::{Merge, Rebase, Squash};
+    fn updated(case: &mut Case, allowed: &[MergeMethod]) {
+        case.updated();
+        case.set_statuses("merge", &[(CI, SentState::Green)]);
+        case.set_buttons(allowed);
+    }
+    let hidden_rule = |case: &mut Case| {
+        case.set_buttons(&[Squash]);
+        case.facts.known.rules.as_mut().unwrap().allows_merge = None;
+        case.facts.answers.refusals.push(MergeResult::Refused("The history has to be linear".into()));
+    };
+    let behind = |case: &mut Case| {
+        case.set_buttons(&[Rebase]);
+        case.facts.tip = "moved".into();
+    };
+    check(
+        approved,
+        &[
+            (|case| case.set_buttons(&[Merge, Squash, Rebase]), "Queued: Merge { method: FastForward,"),
+            (|case| case.set_buttons(&[Squash, Rebase]), "Queued: Merge { method: Squash,"),
+            (|case| case.set_buttons(&[Merge]), "Queued: Merge { method: Merge,"),
+            (|case| updated(case, &[Merge]), "Queued: Merge { method: FastForward,"),
+            (|case| updated(case, &[Squash]), "Queued: Merge { method: Squash,"),
+            (|case| case.set_buttons(&[Rebase]), "Queued: Merge { method: Rebase,"),
+            (|case| updated(case, &[Rebase]), "Queued: Order…onto: Some(moved)"),
+            (behind, "Queued: Order…onto: Some(moved)"),
+            (hidden_rule, "Queued: Merge { method: Squash,"),
+            (|case| case.set_buttons(&[]), "Queued: End(Refused(…the host's settings forbid it"),
+        ],
+    );
+    check(commanded, &[(behind, "Queued: …Dropped(…Rebase its branch onto main")]);
+    let usual = || {
+        let mut case = approved();
+        case.set_buttons(&[Rebase]);
+        case.facts.tip = "moved".into();
+        case
+    };
+    check(
+        usual,
+        &[
+            (|case| case.ledger.is_adopted = true, "Queued: Wait(…has a person's commit"),
+            (
+                |case| case.facts.known.worker_moves_commits = Some(false),
+                "Queued: Wait(…a newer `orc worker`",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn a_conflict_is_resolved_before_a_review_is_requested() {
+    let usual = || {
+        let mut case = published();
+        (case.facts.tip, case.proposal().may_conflict) = ("moved".into(), true);
+        case
+    };
+    check(
+        usual,
+        &[
+            (|_| {}, "Reviewing: Order"),
+            (|case| case.set_built(&["moved", HEAD], None), "Reviewing: GiveBack…conflicts with main"),
+            (|case| case.set_built(&["moved", HEAD], Some("merge")), "Reviewing: Wait(it needs a writer's"),
+            (|case| case.ledger.clean_with = Some("moved".into()), "Reviewing: Wait(it needs a writer's"),
+        ],
+    );
+}
+
+#[test]
+fn a_refused_first_commit_is_built_again_on_the_tip() {
+    let usual = || {
+        let mut case = published();
+        case.unopened();
+        case.set_built(&["tip"], Some(HEAD));
+        (case.facts.tip, case.facts.answers.push_refusal) = ("moved".into(), Some("no permission".into()));
+        case
+    };
+    let again = |case: &mut Case| {
+        case.set_built(&["tip", "moved"], Some("rewritten"));
+        case.facts.answers.push_refusal = None;
+    };
+    let conflict = |case: &mut Case| {
+        case.set_built(&["tip", "moved"], None);
+        case.facts.answers.push_refusal = None;
+    };
+    check(
+        usual,
+        &[
+            (|_| {}, "Opening: Order…onto: Some(moved)"),
+            (again, "Opening: Open"),
+            (conflict, "Opening: GiveBack…conflicts with main"),
+            (|case| case.set_built(&["tip", "moved"], Some("rewritten")), "Opening: Fail…no permission"),
+            (|case| case.facts.tip = "tip".into(), "Opening: Fail…no permission"),
+            (|case| case.facts.known.worker_moves_commits = Some(false), "Opening: Fail…no permission"),
+        ],
+    );
+}
+
+#[test]
+fn the_merge_of_an_earlier_change_is_not_reported_for_a_later_one() {
+    let usual = || {
+        let mut case = approved();
+        case.proposal().merged_as = Some("squash".into());
+        (case.ledger.run, case.ledger.is_final, case.ledger.ended_in) =
+            (case.facts.top, true, Some((String::new(), 0)));
+        case
+    };
+    check(
+        usual,
+        &[
+            (|_| {}, "Merged"),
+            (Case::second_round, "-: Fail…its own `branch`"),
+            (|case| case.round().step = "other".into(), "-: Fail…its own `branch`"),
+            (
+                |case| (case.round().step, case.facts.top) = ("retried".into(), None),
+                "-: Fail…its own `branch`",
             ),
         ],
     );
@@ -536,6 +576,7 @@ fn the_queue_of_the_host_keeps_a_pull_request_only_while_it_is_approved() {
             (|_| {}, "HandedOver: Wait(it is in the host's"),
             (|case| case.set_review(ReviewVerdict::ChangesRequested), "HandedOver: TakeBack, GiveBack"),
             (|case| case.round().is_wanted = false, "Closed: TakeBack, End(Closed"),
+            (|case| case.facts.has_lost_note = true, "Queued: TakeBack"),
         ],
     );
 }
@@ -552,10 +593,7 @@ fn a_merge_is_reported_with_each_objection_that_arrived_during_it() {
         &[
             (|_| {}, "Merged(squash): RemoveBranch, End(Merged(squash))"),
             (|case| case.set_head("pushed"), "Merged(squash): End(Merged(squash))"),
-            (
-                |case| case.facts.known.first_parent = Some(Some("moved".into())),
-                "Merged…Unapproved…main had moved",
-            ),
+            (|case| case.set_parents("squash", &["moved"]), "Merged…Unapproved…main had moved"),
             (
                 |case| case.facts.known.late_failure = Some(Some("it fails".into())),
                 "Merged…Unapproved…it fails",

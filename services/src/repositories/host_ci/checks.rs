@@ -1,51 +1,82 @@
 //! The checks of a commit as one list: the statuses of all systems, and the runs of the host's own workflows.
 //! See decision 116.
 
-use std::sync::Arc;
-
-use futures::future::try_join_all;
-use orc_internal::git_host::{
-    CommitStatus, Diff, GitHosts, HostError, PullRequest, Remote, SentState, WorkflowRun,
-};
+use orc_internal::git_host::{CommitStatus, Diff, HostError, PullRequest, SentState, WorkflowRun};
 use orc_workflow::definition::repository::HostTriggers;
 
+use super::{HostCi, Workflow, file_name};
 use crate::repositories::intake::files::off_thread;
 
 const PULL_REQUEST: &str = "pull_request";
 const PUSH: &str = "push";
 const UNLISTED_EVENTS: [&str; 3] = [PULL_REQUEST, "pull_request_target", "dynamic"];
-const REQUESTS_MAX: usize = 4;
+/// `orc` and Gitea end the name of a status with its event.
+const EVENT_SUFFIXES: [&str; 3] = [" (push)", " (pull request)", " (pull_request)"];
 
 #[derive(Default)]
-pub(super) struct Checks {
+pub(in crate::repositories) struct Checks {
     /// A workflow has an entry of its own if its jobs do not show its state, as between two jobs.
-    pub(super) statuses: Vec<CommitStatus>,
+    pub(in crate::repositories) statuses: Vec<CommitStatus>,
     /// The newest run of each workflow and event. `None` if the host shows none.
     runs: Option<Vec<WorkflowRun>>,
     /// Whether an ignored check is not green.
-    pub(super) has_waiver: bool,
+    pub(in crate::repositories) has_waiver: bool,
+    /// The red runs of pushes that have no job. GitHub reports an invalid file so on each push, whatever its triggers.
+    invalid: Vec<WorkflowRun>,
 }
 
 /// An active workflow of the host, as the target has it.
-pub(super) struct HostWorkflow {
-    pub(super) file: String,
-    pub(super) triggers: HostTriggers,
+pub(in crate::repositories) struct HostWorkflow {
+    pub(in crate::repositories) file: String,
+    pub(in crate::repositories) triggers: HostTriggers,
 }
 
-impl Checks {
-    /// `ignored` has patterns for the names of checks and for the files of workflows.
-    pub(super) async fn read(
-        (hosts, remote): (&dyn GitHosts, &Remote),
+impl HostCi<'_> {
+    /// `ignored` has patterns for the names of checks and for the files of workflows. `pull_request` has the head `sha`.
+    pub(in crate::repositories) async fn checks(
+        self,
         sha: &str,
         pull_request: Option<u64>,
         ignored: &[String],
     ) -> Result<Checks, HostError> {
+        let HostCi { hosts, remote } = self;
         // In this order, a run that has ended has all its jobs.
         let runs = hosts.workflow_runs(remote, sha).await?;
-        Ok(Checks::of(hosts.commit_statuses(remote, sha, pull_request).await?, runs, ignored))
+        let mut checks = Checks::of(hosts.commit_statuses(remote, sha, pull_request).await?, runs, ignored);
+        if let Some(number) = pull_request.filter(|_| !checks.invalid.is_empty()) {
+            checks.blame(hosts.changed_paths(remote, Diff::PullRequest { number, sha }).await?.as_deref());
+        }
+        Ok(checks)
     }
 
-    pub(super) fn of(
+    /// The workflows of the commit `source` that have no run for the pull request among the `checks` of its head.
+    /// Empty if the host shows no runs.
+    pub(in crate::repositories) async fn absent(
+        self,
+        checks: &Checks,
+        source: &str,
+        request: &PullRequest,
+    ) -> Result<Vec<HostWorkflow>, HostError> {
+        if checks.runs.is_none() {
+            return Ok(Vec::new());
+        }
+        let absent =
+            self.workflows(source, |path| checks.run(file_name(path), PULL_REQUEST).is_none()).await?;
+        if absent.is_empty() {
+            return Ok(Vec::new());
+        }
+        let diff = Diff::PullRequest { number: request.number, sha: &request.sha };
+        let (changed, request) = (self.hosts.changed_paths(self.remote, diff).await?, request.clone());
+        let with_triggers = move |Workflow { path, file }| HostWorkflow {
+            file: file_name(&path).to_owned(),
+            triggers: file.triggers(&request.branch, &request.base, changed.as_deref()),
+        };
+        off_thread(move || absent.into_iter().map(with_triggers).collect()).await
+    }
+}
+
+impl Checks {
+    pub(in crate::repositories) fn of(
         mut all: Vec<CommitStatus>,
         runs: Option<Vec<WorkflowRun>>,
         ignored: &[String],
@@ -55,8 +86,13 @@ impl Checks {
         let is_ignored = |status: &CommitStatus| {
             is_among(ignored, &status.name) || run_of(status).is_some_and(|run| is_among(ignored, &run.file))
         };
-        let newest: Vec<WorkflowRun> =
-            listed.iter().filter(|run| counts(run, listed, &all)).cloned().collect();
+        let is_invalid = |run: &WorkflowRun| {
+            (&*run.event, run.state) == (PUSH, SentState::Red)
+                && all.iter().all(|job| job.suite != Some(run.suite))
+        };
+        let (mut invalid, newest): (Vec<WorkflowRun>, Vec<WorkflowRun>) =
+            listed.iter().filter(|run| counts(run, listed)).cloned().partition(is_invalid);
+        invalid.retain(|run| !is_among(ignored, &run.file));
         let unfiltered = all.clone();
         all.retain(|status| match run_of(status) {
             Some(run) => newest.contains(run),
@@ -68,7 +104,7 @@ impl Checks {
                     || !unfiltered.iter().any(replaces)
             }
         });
-        for WorkflowRun { suite, file, state, is_skipped, .. } in &newest {
+        for run @ WorkflowRun { suite, state, .. } in &newest {
             // An ignored job explains a failure, unless it may have kept another job from running.
             let has_skip =
                 all.iter().any(|job| job.suite == Some(*suite) && job.is_skipped && !is_ignored(job));
@@ -77,72 +113,102 @@ impl Checks {
                 (job.suite, job.state) == (Some(*suite), *state) && (may_be_ignored || !is_ignored(job))
             };
             if !all.iter().any(shows_state) {
-                all.push(CommitStatus {
-                    name: file.clone(),
-                    state: *state,
-                    is_skipped: *is_skipped,
-                    suite: Some(*suite),
-                });
+                all.push(status_of(run));
             }
         }
         let (waived, statuses): (Vec<_>, Vec<_>) = all.into_iter().partition(is_ignored);
         let has_waiver = waived.iter().any(|status| status.state != SentState::Green);
-        Checks { statuses, runs: runs.is_some().then_some(newest), has_waiver }
+        Checks { statuses, runs: runs.is_some().then_some(newest), has_waiver, invalid }
     }
 
-    pub(super) fn has(&self, pattern: &str) -> bool {
+    pub(in crate::repositories) fn has(&self, pattern: &str) -> bool {
         let files = self.runs.iter().flatten().map(|run| &run.file);
         self.statuses.iter().map(|status| &status.name).chain(files).any(|name| matches(pattern, name))
     }
 
-    pub(super) fn has_pass(&self) -> bool {
+    pub(in crate::repositories) fn has_pass(&self) -> bool {
         self.statuses.iter().any(|status| status.state == SentState::Green && !status.is_skipped)
     }
 
     /// The checks of other systems that were not skipped. The jobs of a workflow count through that workflow.
-    pub(super) fn foreign_names(&self) -> impl Iterator<Item = &str> {
+    pub(in crate::repositories) fn foreign_names(&self) -> impl Iterator<Item = &str> {
         let is_job =
             |status: &CommitStatus| self.runs.iter().flatten().any(|run| status.suite == Some(run.suite));
         let own = self.statuses.iter().filter(move |status| !status.is_skipped && !is_job(status));
         own.map(|status| status.name.as_str()).filter(|name| !name.starts_with("orc/"))
     }
 
-    /// The workflows that have no run for the pull request on this commit. Empty if the host shows no runs.
-    pub(super) async fn read_absent(
-        &self,
-        (hosts, remote): (&dyn GitHosts, &Remote),
-        tip: &str,
-        request: &PullRequest,
-    ) -> Result<Vec<HostWorkflow>, HostError> {
-        if self.runs.is_none() {
-            return Ok(Vec::new());
+    pub(in crate::repositories) fn runs(&self) -> &[WorkflowRun] {
+        self.runs.as_deref().unwrap_or_default()
+    }
+
+    pub(in crate::repositories) fn red(&self) -> impl Iterator<Item = &CommitStatus> {
+        self.statuses.iter().filter(|status| status.state == SentState::Red)
+    }
+
+    pub(in crate::repositories) fn failed_jobs<'a>(
+        &'a self,
+        run: &'a WorkflowRun,
+    ) -> impl Iterator<Item = &'a CommitStatus> {
+        self.red().filter(|status| status.suite == Some(run.suite) && status.name != run.file)
+    }
+
+    /// Whether each red check has one of these states on the commit of `other` too, for any event.
+    pub(in crate::repositories) fn are_failures_in(&self, other: &Checks, states: &[SentState]) -> bool {
+        self.red().all(|red| self.counterparts(red, other).any(|status| states.contains(&status.state)))
+    }
+
+    /// Whether the commit of `other` has a result of any red check.
+    pub(in crate::repositories) fn has_failure_tested_in(&self, other: &Checks) -> bool {
+        self.red().any(|red| self.counterparts(red, other).any(|status| !status.is_skipped))
+    }
+
+    /// Whether a `later` commit has passed this red check, or its workflow without such a job.
+    pub(in crate::repositories) fn is_repaired_in(&self, red: &CommitStatus, later: &Checks) -> bool {
+        let has_passed = |state, is_skipped: bool| state == SentState::Green && !is_skipped;
+        let mut same = self.counterparts(red, later).peekable();
+        if same.peek().is_some() {
+            return same.any(|status| has_passed(status.state, status.is_skipped));
         }
-        let file_of = |path: &str| path.rsplit('/').next().unwrap_or_default().to_owned();
-        let mut paths = hosts.active_workflows(remote).await?;
-        // GitHub also lists workflows without a file, below `dynamic/`.
-        paths.retain(|path| path.starts_with('.') && self.run(&file_of(path), PULL_REQUEST).is_none());
-        if paths.is_empty() {
-            return Ok(Vec::new());
-        }
-        let diff = Diff::PullRequest { number: request.number, sha: &request.sha };
-        let subject = Arc::new((request.clone(), hosts.changed_paths(remote, diff).await?));
-        let mut absent = Vec::new();
-        for paths in paths.chunks(REQUESTS_MAX) {
-            let requests: Vec<_> = paths.iter().map(|path| hosts.file(remote, tip, path)).collect();
-            for (path, bytes) in paths.iter().zip(try_join_all(requests).await?) {
-                let (Some(bytes), subject) = (bytes, Arc::clone(&subject)) else { continue };
-                let read = move || {
-                    HostTriggers::read(&bytes, &subject.0.branch, &subject.0.base, subject.1.as_deref())
-                };
-                let triggers = off_thread(read).await?;
-                absent.push(HostWorkflow { file: file_of(path), triggers });
+        let file = self.run_of(red).map(|run| &run.file);
+        later
+            .runs()
+            .iter()
+            .any(|run| Some(&run.file) == file && run.state != SentState::Cancelled && !run.is_skipped)
+    }
+
+    /// The results of the same check on another commit, for any event.
+    fn counterparts<'a>(
+        &'a self,
+        own: &'a CommitStatus,
+        other: &'a Checks,
+    ) -> impl Iterator<Item = &'a CommitStatus> {
+        other.statuses.iter().filter(move |status| {
+            let runs = self.run_of(own).zip(other.run_of(status));
+            without_event(&status.name) == without_event(&own.name)
+                && runs.is_none_or(|(own, other)| own.file == other.file)
+        })
+    }
+
+    pub(in crate::repositories) fn run_of(&self, job: &CommitStatus) -> Option<&WorkflowRun> {
+        self.runs().iter().find(|run| job.suite == Some(run.suite))
+    }
+
+    /// An invalid workflow is the fault of a pull request that has `changed` its file, or may have.
+    fn blame(&mut self, changed: Option<&[String]>) {
+        for run in &self.invalid {
+            if changed.is_none_or(|paths| paths.iter().any(|path| file_name(path) == run.file)) {
+                self.statuses.push(status_of(run));
             }
         }
-        Ok(absent)
     }
 
     /// Whether this commit still needs a run of a workflow. `earlier` has the checks of earlier heads.
-    pub(super) fn awaits(&self, HostWorkflow { file, triggers }: &HostWorkflow, earlier: &[&Checks]) -> bool {
+    pub(in crate::repositories) fn awaits(
+        &self,
+        HostWorkflow { file, triggers }: &HostWorkflow,
+        earlier: &[&Checks],
+    ) -> bool {
         let has_run =
             |event| earlier.iter().filter_map(|checks| checks.run(file, event)).any(|run| !run.is_skipped);
         let recurs = |event: &&'static str| has_run(*event) && self.run(file, event).is_none();
@@ -152,7 +218,7 @@ impl Checks {
 
     /// The workflows that have tested the commit `reviewed` but not this one, and whose triggers are unknown: those
     /// of an organization, of the host itself, or of the pull request.
-    pub(super) fn unlisted_since<'a>(
+    pub(in crate::repositories) fn unlisted_since<'a>(
         &'a self,
         reviewed: &'a Checks,
         absent: &'a [HostWorkflow],
@@ -176,8 +242,17 @@ impl Checks {
     }
 }
 
-/// Whether a run says something about its commit that no other run replaces.
-fn counts(run: &WorkflowRun, all: &[WorkflowRun], jobs: &[CommitStatus]) -> bool {
+fn status_of(run: &WorkflowRun) -> CommitStatus {
+    let (is_skipped, suite, url) = (run.is_skipped, Some(run.suite), run.url.clone());
+    CommitStatus { is_skipped, suite, url, ..CommitStatus::new(&run.file, run.state) }
+}
+
+fn without_event(name: &str) -> &str {
+    EVENT_SUFFIXES.iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name)
+}
+
+/// Whether no other run replaces this one.
+fn counts(run: &WorkflowRun, all: &[WorkflowRun]) -> bool {
     let replaces = |other: &WorkflowRun| match other.event == run.event {
         // A run for a label or an edit is often skipped.
         true => (!other.is_skipped, other.suite) > (!run.is_skipped, run.suite),
@@ -187,13 +262,10 @@ fn counts(run: &WorkflowRun, all: &[WorkflowRun], jobs: &[CommitStatus]) -> bool
                 && !other.is_skipped
         }
     };
-    // GitHub reports an invalid file on each push, whatever its triggers are.
-    let is_invalid = (&*run.event, run.state) == (PUSH, SentState::Red)
-        && jobs.iter().all(|job| job.suite != Some(run.suite));
-    !is_invalid && !all.iter().any(|other| other.file == run.file && replaces(other))
+    !all.iter().any(|other| other.file == run.file && replaces(other))
 }
 
-pub(super) fn is_among(patterns: &[String], name: &str) -> bool {
+pub(in crate::repositories) fn is_among(patterns: &[String], name: &str) -> bool {
     patterns.iter().any(|pattern| matches(pattern, name))
 }
 
@@ -208,13 +280,21 @@ fn matches(pattern: &str, name: &str) -> bool {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(in crate::repositories) mod tests {
     use SentState::{Cancelled, Green, Pending, Red};
 
     use super::*;
 
-    pub(in super::super) fn run(suite: u64, file: &str, event: &str, state: SentState) -> WorkflowRun {
-        WorkflowRun { suite, file: file.into(), event: event.into(), state, is_skipped: false }
+    pub(in crate::repositories) fn run(suite: u64, file: &str, event: &str, state: SentState) -> WorkflowRun {
+        WorkflowRun {
+            suite,
+            file: file.into(),
+            event: event.into(),
+            branch: None,
+            state,
+            is_skipped: false,
+            url: None,
+        }
     }
 
     /// The checks that are not green.
@@ -281,6 +361,33 @@ pub(super) mod tests {
         let checks =
             Checks::of(vec![job("lint", Red, false), job("test", Green, true)], runs, &["lint".to_owned()]);
         assert!(checks.statuses.iter().any(|status| (&*status.name, status.state) == ("ci.yml", Red)));
+    }
+
+    #[test]
+    fn an_invalid_workflow_fails_the_pull_request_that_has_changed_it() {
+        for (changed, red_count) in
+            [(Some("src/a.rs"), 0), (Some(".github/workflows/release.yml"), 1), (None, 1)]
+        {
+            let mut checks = Checks::of(Vec::new(), Some(vec![run(1, "release.yml", PUSH, Red)]), &[]);
+            checks.blame(changed.map(|path| vec![path.to_owned()]).as_deref());
+            assert_eq!(checks.red().count(), red_count, "{changed:?}");
+        }
+    }
+
+    #[test]
+    fn a_failure_of_another_commit_is_the_same_if_its_name_and_its_workflow_are() {
+        let failing = |name: &str, file, event| {
+            let job = CommitStatus { suite: Some(1), ..CommitStatus::new(name, Red) };
+            Checks::of(vec![job], Some(vec![run(1, file, event, Red)]), &[])
+        };
+        let own = failing("CI / test (pull_request)", "ci.yml", PULL_REQUEST);
+        for (name, file, expected) in [
+            ("CI / test (push)", "ci.yml", true),
+            ("CI / test (push)", "docs.yml", false),
+            ("CI / lint (push)", "ci.yml", false),
+        ] {
+            assert_eq!(own.are_failures_in(&failing(name, file, PUSH), &[Red]), expected, "{name} {file}");
+        }
     }
 
     #[test]
