@@ -2,6 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 
+import { validate } from "@octokit/graphql-schema";
 import { sign } from "@octokit/webhooks-methods";
 
 import { example, push } from "./deliveries.js";
@@ -187,8 +188,11 @@ function issueView(example, issue) {
   return { ...textView(example, issue), number: issue.number, labels, state, html_url, updated_at, pull_request: undefined };
 }
 
-/** Answers the calls of GraphQL. Their text is not checked. */
+/** Answers the calls of GraphQL that fit GitHub's schema. */
 export function graphql(github, { query, variables }) {
+  const errors = validate(query).map(({ message }) => ({ message }));
+  github.violations.push(...errors.map(({ message }) => `GraphQL: ${message}`));
+  if (errors.length > 0) return { status: 200, body: { errors } };
   if (variables.url) return issueEdits(github, variables);
   const { repository, mergeQueue } = github;
   const number = Number(variables.number ?? variables.id);
