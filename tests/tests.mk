@@ -88,7 +88,7 @@ test-model: test-programs ## Claude Code and the proxy with a small real model; 
 agent-team: test-programs ## ten issues at once under faults, with Gitea and Claude Code, and the guards of a landing; ONLY=guards for one file
 	npm --prefix tests/interop ci --no-audit --no-fund
 	$(WITH_ORC) cd tests/interop && timeout 45m node --test --test-reporter=spec --test-concurrency=1 $(NODE_REPORT) \
-	  $(patsubst %,team/%.js,$(or $(ONLY),guards review-agent ten-issues))
+	  $(patsubst %,team/%.js,$(or $(ONLY),guards review-agent ten-issues host-ci))
 
 test-ci: test-programs ## the scripts of CI and of `make quick`: whether a failed test, or a suite that did not run, fails CI
 	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 10m $(PYTEST) tests/ci

@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 
 import { isState, withState } from "../changes/hosts.js";
 import { claudeEnvironment } from "../claude/api.js";
-import { cluster, log, startWorker } from "../claude/harness.js";
+import { cluster, log, orc, startWorker } from "../claude/harness.js";
 import { eventually } from "../cluster.js";
 import { connect, runsOf } from "../gitea/connect.js";
 import { startCourier } from "../gitea/courier.js";
@@ -50,25 +50,43 @@ export function startAgentWorker(t, model, name) {
   return startWorker(t, claudeEnvironment(model.api), [`--name=${name}`, "--allow=agent,run"]);
 }
 
-/** `protection` is Gitea's rule for `main`. After this call, the test has only a viewer's token for the cluster. */
-export async function startProject(t, { files = {}, protection = {}, grants = "agent,repo.land" } = {}) {
+/**
+ * `protection` is Gitea's rule for `main`. With `usesActions`, the repository has only `files` and the file for issues.
+ * After this call, the test has only a viewer's token for the cluster.
+ */
+export async function startProject(t, { files = {}, protection = {}, grants = "agent,repo.land", usesActions = false } = {}) {
   // The courier stands in for a load balancer in front of the nodes.
-  const [gitea, courier] = await Promise.all([startGitea(t), startCourier(t, cluster)]);
-  const repo = await gitea.repository("shop", { ...FILES, ".orc/issue.yaml": shownIn("README.md", "repo.land"), ...files });
+  const [gitea, courier] = await Promise.all([startGitea(t, { hasActions: usesActions }), startCourier(t, cluster)]);
+  const repo = await gitea.repository("shop", { ...(usesActions ? {} : FILES), ".orc/issue.yaml": shownIn("README.md", "repo.land"), ...files });
   const users = {};
   for (const [name, permission] of Object.entries({ ann: "write", bob: "write", guest: "read", bot: "admin" })) {
     await repo.allow((users[name] = await gitea.user(name)), permission);
   }
+  if (usesActions) await establish(gitea, repo);
   await repo.call("POST", "/branch_protections", { rule_name: "main", enable_push: true, ...protection });
   const label = await repo.call("POST", "/labels", { name: "agent", color: "#3b4cca" });
   const token = await gitea.token("bot", ["write:repository", "write:issue", "read:user"]);
   await connect(cluster, { url: repo.url, owner: { token } }, [`--grant-actions=${grants}`, ...courier.flags]);
+  if (usesActions) await orc("repo", "set", repo.name, "--agent-fork=auto");
   startWorker(t, {}, ["--name=repo", "--allow=repo"]);
   const asAdmin = { authorization: `Bearer ${cluster.env.ORC_TOKEN}` };
   cluster.env.ORC_TOKEN = await cluster.token("viewer");
   const auditSince = async (seq) => (await cluster.call("GET", `/access/log?since=${seq}&limit=500`, undefined, asAdmin)).items;
   const { seq } = (await auditSince(0)).at(-1);
   return new Project(repo, users, label.id, () => auditSince(seq));
+}
+
+/** Moves the repository to an organization that `bot` owns too, gives its CI a secret, and allows only squashes. */
+async function establish(gitea, repo) {
+  await gitea.call("POST", "/orgs", { username: "acme" });
+  const [owners] = await gitea.call("GET", "/orgs/acme/teams");
+  for (const name of ["bot", "ann"]) await gitea.call("PUT", `/teams/${owners.id}/members/${name}`);
+  await repo.call("POST", "/transfer", { new_owner: "acme" });
+  Object.assign(repo, { name: "acme/shop", url: `${gitea.url}/acme/shop` });
+  await repo.git("remote", "set-url", "origin", repo.url);
+  await repo.call("PUT", "/actions/secrets/UPLOAD_TOKEN", { data: "a-secret-value" });
+  const styles = { allow_merge_commits: false, allow_rebase: false, allow_rebase_explicit: false, allow_fast_forward_only_merge: false };
+  await repo.call("PATCH", "", { has_pull_requests: true, ...styles, default_merge_style: "squash" });
 }
 
 class Project {
@@ -98,21 +116,21 @@ class Project {
     return runsOf(cluster, this.repo);
   }
 
-  /** Each pull request has `number`, `body`, `branch`, `sha`, `isMerged`, `mergedAs`, and the `issue` of its agent. */
+  /** Each pull request has `number`, `body`, `state`, `branch`, `sha`, `isMerged`, `mergedAs`, and the `issue` of its agent. */
   async pulls() {
-    return (await this.repo.call("GET", "/pulls?state=all&limit=50")).map(({ number, body, head, merged, merge_commit_sha }) => ({
-      ...{ number, body, branch: head.label, sha: head.sha, isMerged: merged, mergedAs: merge_commit_sha },
-      issue: Number(head.label.match(/^orc-agent\/issue-(\d+)-/)?.[1]),
-    }));
+    const view = async ({ number, body, head, merged, merge_commit_sha }) => ({
+      ...withState({ number, body, branch: head.label, sha: head.sha }, await this.repo.call("GET", `/issues/${number}/comments`)),
+      ...{ isMerged: merged, mergedAs: merge_commit_sha, issue: Number(head.label.match(/^orc-agent\/issue-(\d+)-/)?.[1]) },
+    });
+    return Promise.all((await this.repo.call("GET", "/pulls?state=all&limit=50")).map(view));
   }
 
   /** Waits until the issue's pull request shows a state for a head other than `earlier`. */
   waits(issue, state, earlier) {
     return until(`the pull request of #${issue}: ${state}`, async () => {
       const pull = (await this.pulls()).find((each) => each.issue === issue);
-      const shown = withState(pull, await this.repo.call("GET", `/issues/${pull.number}/comments`)).state;
-      assert.match(shown, state);
-      return pull.sha !== earlier && shown.includes(pull.sha) && pull;
+      assert.match(pull.state, state);
+      return pull.sha !== earlier && pull.state.includes(pull.sha) && pull;
     });
   }
 

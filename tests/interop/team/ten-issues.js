@@ -167,18 +167,18 @@ async function breakAgents(t, { issues, note }, { model, held, doomed }) {
   note(`the model is back, after ${(await pauses()).length} pauses of agents`);
 }
 
-/** `ann` approves each green commit for which a description asks. Before one review, `dev` adds a commit to the branch. */
+/** `ann` approves each green commit for which a landing asks. Before one review, `dev` adds a commit to the branch. */
 async function review(team) {
   const { project, issues, note, pushes, approved } = team;
   const seen = new Set();
-  const isNew = ({ isMerged, body, sha }) => !isMerged && UNREVIEWED.test(body) && body.includes(sha) && !seen.has(sha);
+  const isNew = ({ isMerged, state, sha }) => !isMerged && UNREVIEWED.test(state) && state.includes(sha) && !seen.has(sha);
   let assisted = issues.find(({ title }) => title === ASSISTED).number;
   while (mergedCount(team) < issues.length && !team.isOver) {
     const earlier = mergedCount(team);
     await until(`more than ${earlier} pull requests are merged`, async () => {
       if (team.isOver) return true;
       team.pulls = await project.pulls();
-      for (const { number, body } of team.pulls) if (/The agent is working/.test(body)) approved.delete(number);
+      for (const { number, state } of team.pulls) if (/The agent is working/.test(state)) approved.delete(number);
       for (const pull of team.pulls.filter(isNew)) {
         // Gitea handles a push in the background, and would dismiss an approval that arrives before the tests.
         if ((await project.repo.statuses(pull.sha))[CI_STATUS]?.status !== "success") continue;
@@ -201,8 +201,8 @@ async function review(team) {
 /** Kills the leader, and pushes to the default branch, at moments when the queue has built a merge but not landed it. */
 async function disturbQueue(team) {
   const { project, note, pushes, approved } = team;
-  const isInQueue = ({ number, sha, body, isMerged }) =>
-    !isMerged && approved.has(number) && approved.get(number) !== sha && /it has (a new commit|no result)/.test(body);
+  const isInQueue = ({ number, sha, state, isMerged }) =>
+    !isMerged && approved.has(number) && approved.get(number) !== sha && /it has (a new commit|no result)/.test(state);
   const reach = async (count, condition = () => true) => {
     const isReached = () => mergedCount(team) >= count && condition();
     await until(`${count} pull requests are merged`, () => team.isOver || isReached());
