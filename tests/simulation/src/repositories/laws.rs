@@ -109,13 +109,28 @@ impl Laws<'_> {
             || file == File::Probe
             || cause.description.contains("step deploy");
         ensure!(
-            status.state == "success" || status.state == "failure" && may_fail,
+            status.state == "success"
+                || status.state == "failure" && may_fail
+                || status.state == "error" && self.has_deployed_during_backup(file, commit),
             "law 9: {reference} at commit {commit} ends with {} for {} ({})",
             status.state,
             file.path(),
             status.description
         );
         Ok(())
+    }
+
+    /// A restored cluster cannot know the outcome of such a deployment.
+    fn has_deployed_during_backup(&self, file: File, commit: Id) -> bool {
+        const MESSAGE_MAX: Duration = Duration::from_secs(1);
+        let Some(backed_up_at) = self.record.restored.map(|restore| restore.backed_up_at) else {
+            return false;
+        };
+        self.record.executions.iter().any(|one| {
+            (one.file, one.commit, one.deploys) == (file, commit, true)
+                && one.at <= backed_up_at + MESSAGE_MAX
+                && backed_up_at <= one.ends_at + MESSAGE_MAX
+        })
     }
 
     fn heads_run_once(&self) -> Result<()> {
