@@ -189,6 +189,25 @@ describe("the cause of a red check", { concurrency: true }, () => {
     assert.deepEqual(host.pullComments(pull.number), []);
   });
 
+  test("a failed check of the title is named beforehand, and waits for a person", async (t) => {
+    const { host, run, check } = await connectGitHub(t, cluster, { ".github/workflows/pr-title.yml": workflow("Title", "pull_request") });
+    assert.match(await check(), /`pr-title.yml` seems to check titles/);
+    const pull = await propose(host);
+    run(await pull.head(), "pr-title.yml", "failure");
+    await pull.shows(/seems to be about the title/);
+    assert.deepEqual(host.pullComments(pull.number), []);
+  });
+
+  test("a workflow that cannot start is tried once more, and costs no round", async (t) => {
+    const { host, github } = await connectGitHub(t, cluster, { ".github/workflows/ci.yml": workflow("CI", "pull_request") });
+    const pull = await propose(host);
+    const first = await pull.head();
+    github.startRun(first, "ci.yml").end("startup_failure");
+    github.startRun(await pull.head(first), "ci.yml").end("startup_failure");
+    await pull.shows(/the host has ended `ci.yml` without a failed step/);
+    assert.deepEqual(host.pullComments(pull.number), []);
+  });
+
   test("a red target and a flaky merge cost no round, and keep the approval", async (t) => {
     const { host, run } = await connectGitHub(t, cluster, ON_BOTH);
     run(host.git("rev-parse", "main"), "ci.yml", "failure", "push");

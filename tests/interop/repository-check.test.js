@@ -193,6 +193,12 @@ for (const [name, start] of Object.entries({ "hub/shop": startGitHub, "lab/web/s
     assert.match((await merge()).fix, start === startGitHub ? /up to date before merging/ : /semi-linear/);
     [double.protection.strict, double.mergeMethod] = [true, "rebase_merge"];
     assert.equal((await merge()).status, "ok");
+    if (start === startGitHub) {
+      double.protection.contexts.push("DCO");
+      double.repository.commit({ ".github/semantic.yml": "titleOnly: true\n" });
+      const rules = (await check(name)).checks.filter((each) => each.name === "rules" && /sign-offs/.test(each.message));
+      assert.deepEqual(rules.map(({ message }) => message.split("`")[1]), [".github/semantic.yml", "DCO"]);
+    }
     // The requests that test the token's rights are incomplete on purpose.
     assert.deepEqual(double.violations.filter((text) => !/^POST \S+\/(issues|pulls): /.test(text)), []);
   });

@@ -62,6 +62,8 @@ pub struct WorkflowRun {
     pub branch: Option<String>,
     pub state: SentState,
     pub is_skipped: bool,
+    /// The host has refused the run before its first job, for example because it does not allow one of its actions.
+    pub has_failed_to_start: bool,
     pub url: Option<String>,
 }
 

@@ -57,6 +57,7 @@ impl Repository<'_> {
                     .find(has)
                     .unwrap_or(SentState::Green),
                 is_skipped: jobs.iter().all(|job| job.is_skipped),
+                has_failed_to_start: false,
                 url: self.link(newest.url.as_deref()),
             });
         }

@@ -164,6 +164,7 @@ fn workflow_run(answer: &Value) -> Result<Option<WorkflowRun>, Malformed> {
         branch: head_branch,
         state: state_of(&word),
         is_skipped: is_skip(&word),
+        has_failed_to_start: word == "startup_failure",
         url: Some(html_url),
     }))
 }

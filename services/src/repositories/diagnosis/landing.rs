@@ -1,12 +1,17 @@
 //! The checks for the host's own CI and rules: each test, rule, permission and secret that would stop or endanger a
 //! landing.
 
+use std::collections::BTreeSet;
+
 use orc_domain::{GitOrigin, RepositorySettings};
 use orc_internal::git_host::{ForkRules, Hindrance, HostError, HostKind, MergeMethod, MergeRules, Right};
 use orc_workflow::definition::repository::HeadSource;
 
 use super::{findings::Findings, host::Host};
-use crate::repositories::host_ci::{HostCi, Workflow};
+use crate::repositories::host_ci::{HostCi, Workflow, file_name, formalities::is_formality};
+
+/// The settings of the apps that check sign-offs and titles.
+const APP_FILES: [&str; 2] = [".github/dco.yml", ".github/semantic.yml"];
 
 impl Host<'_> {
     fn ci(&self) -> HostCi<'_> {
@@ -193,6 +198,34 @@ impl Host<'_> {
                 "{cause}, so the host may refuse a push after a workflow file of {branch} has changed"
             );
             findings.warn("token", message, "add the scope `workflow` to the token");
+        }
+    }
+
+    /// Such a check rarely runs on the default branch, so its statuses are only one of the places that can show it.
+    pub(super) async fn check_formalities(&self, sha: &str, findings: &mut Findings) {
+        if !self.lands() || !self.files.opens_pull_requests {
+            return;
+        }
+        let (hosts, remote) = (self.hosts, self.remote);
+        let mut names =
+            BTreeSet::from_iter(hosts.required_checks(remote, &self.files.branch).await.unwrap_or_default());
+        let statuses = hosts.commit_statuses(remote, sha, None).await.unwrap_or_default();
+        names.extend(statuses.into_iter().map(|status| status.name));
+        let workflows = hosts.active_workflows(remote).await.unwrap_or_default();
+        names.extend(workflows.iter().map(|path| file_name(path).to_owned()));
+        names.retain(|name| is_formality(name));
+        for path in APP_FILES.into_iter().filter(|_| remote.kind == HostKind::GitHub) {
+            names.extend(hosts.file(remote, sha, path).await.ok().flatten().map(|_| path.to_owned()));
+        }
+        for name in names {
+            findings.warn(
+                "rules",
+                format!(
+                    "`{name}` seems to check titles, sign-offs or the messages of commits. An agent's pull request has \
+                     the issue's title and no sign-off, so it may wait for a person"
+                ),
+                "exempt the token's account from that check, set `title` of `repo.land`, or name the check in `checks.ignore`",
+            );
         }
     }
 

@@ -4,7 +4,7 @@
 use orc_internal::git_host::{CommitStatus, Diff, HostError, PullRequest, SentState, WorkflowRun};
 use orc_workflow::definition::repository::HostTriggers;
 
-use super::{HostCi, Workflow, file_name};
+use super::{HostCi, Workflow, file_name, formalities::is_formality};
 use crate::repositories::intake::files::off_thread;
 
 const PULL_REQUEST: &str = "pull_request";
@@ -153,6 +153,12 @@ impl Checks {
         self.red().filter(|status| status.suite == Some(run.suite) && status.name != run.file)
     }
 
+    /// Whether each red check is about the title, a sign-off or a commit's message.
+    pub(in crate::repositories) fn fails_only_formalities(&self) -> bool {
+        self.red()
+            .all(|red| is_formality(&red.name) || self.run_of(red).is_some_and(|run| is_formality(&run.file)))
+    }
+
     /// Whether each red check has one of these states on the commit of `other` too, for any event.
     pub(in crate::repositories) fn are_failures_in(&self, other: &Checks, states: &[SentState]) -> bool {
         self.red().all(|red| self.counterparts(red, other).any(|status| states.contains(&status.state)))
@@ -293,6 +299,7 @@ pub(in crate::repositories) mod tests {
             branch: None,
             state,
             is_skipped: false,
+            has_failed_to_start: false,
             url: None,
         }
     }

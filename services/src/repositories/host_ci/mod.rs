@@ -2,6 +2,7 @@
 
 pub(super) mod cause;
 pub(super) mod checks;
+pub(super) mod formalities;
 pub(super) mod verdicts;
 
 use futures::future::try_join_all;

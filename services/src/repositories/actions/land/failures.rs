@@ -35,7 +35,7 @@ pub(super) struct Failures {
     pub(super) text: String,
     /// By their paths.
     pub(super) logs: BTreeMap<String, String>,
-    /// Whether each red check is a job that has lost its runner.
+    /// Whether each red check is a job that has lost its runner, or a workflow that could not start.
     pub(super) has_lost_runner: bool,
 }
 
@@ -48,7 +48,8 @@ struct Explained {
 impl Landing<'_> {
     pub(super) async fn failures(&self) -> Result<Failures, Failed> {
         let (action, head) = (self.action, &self.facts.head);
-        let red: Vec<&CommitStatus> = self.facts.known.checks[head].red().take(CHECKS_MAX).collect();
+        let checks = &self.facts.known.checks[head];
+        let red: Vec<&CommitStatus> = checks.red().take(CHECKS_MAX).collect();
         let has_foreign = red
             .iter()
             .any(|check| check.suite.is_some() || check.job.is_some() && !check.name.starts_with("orc/"));
@@ -59,7 +60,9 @@ impl Landing<'_> {
         };
         let reads: Vec<_> = red.iter().map(|check| self.explain(check, refusal.is_none())).collect();
         let mut all = try_join_all(reads).await?;
-        let has_lost_runner = all.iter().all(|explained| explained.cause.has_lost_runner);
+        let has_lost_runner = (red.iter().zip(&all)).all(|(check, explained)| {
+            explained.cause.has_lost_runner || checks.run_of(check).is_some_and(|run| run.has_failed_to_start)
+        });
         // The jobs of a push and of its pull request, and the items of a matrix, often fail alike.
         let mut seen = BTreeSet::new();
         for Explained { cause, .. } in &mut all {

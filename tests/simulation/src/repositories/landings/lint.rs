@@ -47,6 +47,7 @@ impl Repository {
                 branch: None,
                 state,
                 is_skipped,
+                has_failed_to_start: false,
                 url: None,
             });
         runs.take(if self.has_workflows() { all.len() } else { 1 }).collect()

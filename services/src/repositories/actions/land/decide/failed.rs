@@ -4,6 +4,7 @@
 //! | fact | the landing |
 //! |---|---|
 //! | other checks are pending | waits for them, so that one round gets all failures |
+//! | the checks judge only the title, a sign-off or a commit's message | waits for a person |
 //! | the target fails the same checks | waits for its repair |
 //! | the target has moved | merges it, and tests again |
 //! | the target's own result is pending | waits for it |
@@ -70,6 +71,13 @@ impl Decider<'_> {
         if let Some(pending) = names_in(&checks.statuses, &[Pending]).filter(|_| is_patient) {
             return Ok(Some(Act::Wait(format!(
                 "it fails {names}, and the agent will get that with the result of {pending}"
+            ))));
+        }
+        if checks.fails_only_formalities() {
+            return Ok(Some(self.leave(format!(
+                "it fails {names}, which seems to be about the title, a sign-off or a commit's message. The agent writes \
+                 none of these: correct it, add that name to `checks.ignore` of `repo.land` on {target}, or give the agent \
+                 a round with a comment that begins with `{COMMAND}`"
             ))));
         }
         let is_excused = self.ledger.excused.as_ref() == Some(head);

@@ -56,6 +56,8 @@ fn a_round_is_paid_only_if_the_failure_has_no_other_cause() {
                 "Reviewing: Wait(…main has no result of that yet",
             ),
             (repair, "Reviewing: GiveBack"),
+            (|case| case.set_statuses(HEAD, &[(CI, Green), ("DCO", Red)]), "Reviewing: Wait(…a sign-off"),
+            (|case| case.set_statuses(HEAD, &[(CI, Red), ("DCO", Red)]), "Reviewing: GiveBack"),
             (further_failure, "Reviewing: GiveBack"),
             (
                 |case| case.facts.tip = "moved".into(),
