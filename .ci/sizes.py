@@ -93,6 +93,7 @@ def long_suites(turn: int | None) -> dict[str, Size]:
         "install-ci": Names("ONLY", ("deb", "image"), "packages", 2),
         "interop": Names("ONLY", files("tests/interop", "*.test.js"), "files", 10),
         "landings": Seeds(range(1, 21), 1),
+        "backlogs": Seeds(range(1, 21), 1),
         "laws": Seeds(range(20_000), 400, count_variable="FILES"),
         "sim": Seeds(range(1, 49), 3, other_variables=REPEATED),
         "sim-breaks": Seeds(range(1, 33), 1),

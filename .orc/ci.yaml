@@ -53,7 +53,7 @@ steps:
       - id: offline
         <<: *suite
         matrix:
-          suite: [landings, lint, sim, sim-breaks, git-histories, histories, git-cases, laws, git-record-check, licenses]
+          suite: [landings, backlogs, lint, sim, sim-breaks, git-histories, histories, git-cases, laws, git-record-check, licenses]
           maxParallel: 2
         run: cd "$SOURCE" && chrt --idle 0 .ci/sizes.py "$SUITE" $SIZE
 

@@ -85,10 +85,10 @@ test-model: test-programs ## Claude Code and the proxy with a small real model; 
 	$(WITH_ORC) folder=$$(PYTHON=$(PYTHON) $(OPTIONAL)/prepare_model.sh); \
 	  ORC_TEST_MODEL=$$folder timeout 30m node --test --test-reporter=spec $(OPTIONAL)/model.js
 
-agent-team: test-programs ## ten issues at once under faults, with Gitea and Claude Code, and the guards of a landing; ONLY=guards for one file
+agent-team: test-programs ## ten issues at once and a plan under faults, with Gitea and Claude Code, and the guards of a landing; ONLY=guards for one file
 	npm --prefix tests/interop ci --no-audit --no-fund
 	$(WITH_ORC) cd tests/interop && timeout 45m node --test --test-reporter=spec --test-concurrency=1 $(NODE_REPORT) \
-	  $(patsubst %,team/%.js,$(or $(ONLY),guards review-agent ten-issues host-ci))
+	  $(patsubst %,team/%.js,$(or $(ONLY),guards review-agent ten-issues host-ci plan plan-linear))
 
 test-ci: test-programs ## the scripts of CI and of `make quick`: whether a failed test, or a suite that did not run, fails CI
 	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 10m $(PYTEST) tests/ci
@@ -222,6 +222,9 @@ git-histories: simulator ## laws 9 to 11 over SEEDS=100 seeds, each with 50 gene
 
 landings: simulator ## law 12 over SEEDS=64 seeds, each with 51 issues that agents resolve; SEED=7 for one
 	$(SIMULATE) --git --land $(call CHOSEN_SEEDS,64) $(ARGS)
+
+backlogs: simulator ## law 14 over SEEDS=64 seeds, each with 20 dependent issues and 4 plans; SEED=7 for one
+	$(SIMULATE) --git --backlog $(call CHOSEN_SEEDS,64) $(ARGS)
 
 sim-breaks: simulator ## laws 4 and 10 over SEEDS=32 seeds, each with 12 breaks or outages of up to 120 s; SEED=7 for one
 	$(SIMULATE) --breaks $(call CHOSEN_SEEDS,32) $(ARGS)

@@ -71,6 +71,7 @@ macro_rules! open_enum {
 pub mod abilities;
 mod access;
 mod activity;
+mod agent_work;
 mod approvals;
 mod artifacts;
 mod batches;
@@ -132,6 +133,7 @@ mod workspaces;
 
 pub use access::*;
 pub use activity::*;
+pub use agent_work::*;
 pub use approvals::*;
 pub use artifacts::*;
 pub use batches::*;

@@ -188,6 +188,10 @@ routes! {
     /// One environment of a repository.
     REPO_ENVIRONMENT = "/api/v1/repos/{repo}/environments/{environment}":
         PUT [Operate, Repository], DELETE [Operate, Repository];
+    /// `GET` lists the work of agents, with one item for each issue and workflow file.
+    AGENT_WORK = "/api/v1/agent-work": GET [Read, RepositoryItems] "orc repo agents NAME";
+    /// `GET` adds up the merges, the cost and the waste of that work.
+    AGENT_FIGURES = "/api/v1/agent-work/figures": GET [Read, RepositoryItems];
 
     /// `POST` starts a batch. `GET` lists the batches of the responding node.
     BATCHES = "/api/v1/batches": GET [Read] "orc batch list", POST [Operate];

@@ -11,6 +11,8 @@ pub const PULL_REQUEST: &str = "repo.pull_request";
 pub const MERGE: &str = "repo.merge";
 /// The action that keeps a pull request until it is merged or closed, or until its agent gets feedback.
 pub const LAND: &str = "repo.land";
+/// The action that keeps the tasks of a plan in the tracker until they have landed, or until its planner gets feedback.
+pub const PLAN: &str = "repo.plan";
 /// The action that comments on an issue or a pull request.
 pub const COMMENT: &str = "repo.comment";
 /// The action that posts a review with comments on lines of a pull request.
@@ -66,4 +68,8 @@ pub struct RepoActionResult {
     /// For `repo.land`, the logs of failed checks by their paths. The worker stores them as the output `logs`.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     pub logs: std::collections::BTreeMap<String, String>,
+    /// For `repo.get_issue`, the issue's pictures in Base64 by their names. The worker stores them as the output
+    /// `pictures`.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub pictures: std::collections::BTreeMap<String, String>,
 }

@@ -29,7 +29,7 @@ pub struct RepoChecks {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct RepoCheck {
-    /// `host`, `files`, `tests`, `grants`, `token`, `account`, `label`, `hook`, `workers`, `sandbox`, `git` or `key`.
+    /// `host`, `files`, `tests`, `grants`, `token`, `account`, `tracker`, `label`, `hook`, `workers`, `sandbox`, `git` or `key`.
     pub name: String,
     /// `ok`, `warning` or `error`.
     pub status: String,

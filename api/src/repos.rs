@@ -125,6 +125,15 @@ pub struct RepoSettings {
     /// Accepts that the host's CI runs the commits of agents with its secrets. Agents then also get its logs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub share_ci_secrets: Option<bool>,
+    /// The system that has the repository's issues: `host`, or a team in Linear such as `linear:ENG`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tracker: Option<String>,
+    /// With `tracker`, an API key of Linear that may write. It stays on the nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tracker_key: Option<String>,
+    /// With `tracker`, the address of Linear's API, if it is not the usual one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tracker_url: Option<String>,
 }
 
 macro_rules! debug_without_fields {
@@ -183,6 +192,9 @@ pub struct RepoView {
     /// The fork that gets the branches of agents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent_fork: Option<String>,
+    /// The team that has the repository's issues, such as `linear:ENG`. Absent if the host has them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tracker: Option<String>,
     /// Whether the host's CI may run the commits of agents with its secrets.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub share_ci_secrets: bool,
@@ -221,7 +233,7 @@ pub struct RepoView {
     /// The longest `timeout` of a fork's run or step, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fork_timeout_ms: Option<u64>,
-    /// Only after a change of `grantActions`: the granted actions that the token cannot carry out.
+    /// Only after a change: the granted actions that the token cannot carry out, or a tracker without a hook.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

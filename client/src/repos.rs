@@ -6,8 +6,9 @@ use reqwest::Method;
 
 use crate::http::Call;
 use crate::wire::{
-    AddRepo, CheckRepo, DeliveryView, Page, PageQuery, RepairRepo, RepoChecks, RepoFileView, RepoFilesQuery,
-    RepoReport, RepoSettings, RepoView, RunRepo, VerdictView, paths,
+    AddRepo, AgentFigures, AgentFiguresQuery, AgentWork, AgentWorkQuery, CheckRepo, DeliveryView, Page,
+    PageQuery, RepairRepo, RepoChecks, RepoFileView, RepoFilesQuery, RepoReport, RepoSettings, RepoView,
+    RunRepo, VerdictView, paths,
 };
 use crate::{Client, Error};
 
@@ -112,6 +113,22 @@ impl Repos {
     /// Returns an [`Error`] if the call fails.
     pub async fn deliveries(&self, name: &str) -> Result<Page<DeliveryView>, Error> {
         self.client.call(Call::get(paths::fill(paths::REPO_DELIVERIES, name))).await
+    }
+
+    /// Lists the work of agents, newest first, with one item for each issue and workflow file.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn agent_work(&self, query: &AgentWorkQuery) -> Result<Page<AgentWork>, Error> {
+        self.client.call(Call::get(paths::AGENT_WORK).query(query)).await
+    }
+
+    /// Adds up the merges, the cost and the waste of agents.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn agent_figures(&self, query: &AgentFiguresQuery) -> Result<AgentFigures, Error> {
+        self.client.call(Call::get(paths::AGENT_FIGURES).query(query)).await
     }
 
     /// Cancels the repository's runs, and deletes its hook, secrets and environments.

@@ -121,8 +121,8 @@ pub use crate::model::question::{
     TASK_PARKED,
 };
 pub use crate::model::repository::{
-    AgentFork, Grants, HostKind, Repository, RepositoryCommand, RepositoryEvent, RepositoryRejection,
-    RepositorySettings,
+    AgentFork, Grants, HostKind, LinearTeam, Repository, RepositoryCommand, RepositoryEvent,
+    RepositoryRejection, RepositorySettings,
 };
 pub use crate::model::reservation::WorkerTokens;
 pub use crate::model::rights::{NOT_GRANTED, Rights};
@@ -147,6 +147,12 @@ pub use crate::model::snapshot::{
 pub use crate::model::step::{Decision, EvalPoint, Skip, Step, StepCache, StepOutcome, StepStatus, Work};
 pub use crate::model::task::{
     Assignment, Attempt, CancelRequest, DeadTask, Overdue, Task, TaskStatus, WakeUp,
+};
+pub use crate::model::work_item::{
+    Advice, Blocker, BlockerState, IssueId, Plan, PlanApproval, PlanFeedback, PlanLink, PlanTask, RoundCause,
+    RoundNote, StepNote, Tally, TaskChange, Ticket, TicketLabel, Vouch, WaitsOn, WorkChange, WorkCommand,
+    WorkHold, WorkItem, WorkKey, WorkOutcome, WorkPull, WorkRequest, WorkRound, WorkRun, WorkStage,
+    WorkSubject, WorkWait,
 };
 pub use crate::model::workflow::{
     Origin, RunLabels, StartedBy, TITLE_LABEL, Workflow, WorkflowEvent, WorkflowRef, WorkflowVersion,

@@ -125,6 +125,8 @@ pub enum RuleChange {
     SessionsFollowKeys,
     /// A landing keeps its ledger in a comment, and the trigger `failure` knows the host's own workflows.
     LandingsKnowTheHost,
+    /// An issue waits for its blockers, obeys `/orc stop` and its label, and keeps its figures. `repo.plan` needs this.
+    IssuesAreSteered,
 }
 
 impl RuleChange {
@@ -174,6 +176,7 @@ impl RuleChange {
             | RuleChange::RunsHaveNumbers
             | RuleChange::JobsAreSealed
             | RuleChange::SessionsFollowKeys
+            | RuleChange::IssuesAreSteered
             | RuleChange::LandingsKnowTheHost => Rules::V7,
         }
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use orc_api::repo_actions::{
-    COMMENT, GET_ISSUE, HOST_UNAVAILABLE, LAND, MERGE, MERGE_REFUSED, PULL_REQUEST, REVIEW, RepoAction,
+    COMMENT, GET_ISSUE, HOST_UNAVAILABLE, LAND, MERGE, MERGE_REFUSED, PLAN, PULL_REQUEST, REVIEW, RepoAction,
 };
 use orc_api::{Change, ErrorBody, LogStream, abilities::REPO_ONTO, codes};
 use orc_client::{Client, TaskCtx, TaskError, Worker};
@@ -21,6 +21,7 @@ use crate::store_outage::{Work, wait_out};
 
 /// The name of a landing's output and artifact.
 const LOGS: &str = "logs";
+const PICTURES: &str = "pictures";
 const OUTAGE_MAX: Duration = Duration::from_secs(300);
 /// A host refuses a merge while it examines a new commit.
 const EXAMINATION_MAX: Duration = Duration::from_secs(60);
@@ -30,7 +31,7 @@ const ORDERS_MAX: usize = 4;
 
 pub(crate) fn register(worker: Worker) -> Worker {
     let worker = worker.label(REPO_ONTO.label, REPO_ONTO.value);
-    [PULL_REQUEST, LAND, MERGE, COMMENT, REVIEW, GET_ISSUE]
+    [PULL_REQUEST, LAND, PLAN, MERGE, COMMENT, REVIEW, GET_ISSUE]
         .into_iter()
         .fold(worker, |worker, name| worker.task_fn(name, handle))
 }
@@ -53,7 +54,7 @@ async fn handle(ctx: TaskCtx, payload: Value) -> Result<Value, TaskError> {
         };
         request = ctx.alive_while(Box::pin(fulfil(&ctx, client, &payload, &order))).await?;
     }
-    let output = if ctx.action() == LAND {
+    let output = if [LAND, PLAN].contains(&ctx.action()) {
         ctx.alive_while(Box::pin(land(&ctx, client, &payload, request))).await?
     } else {
         ctx.alive_while(Box::pin(perform(&ctx, client, &request))).await?
@@ -86,7 +87,7 @@ async fn land(
 ) -> Result<Value, TaskError> {
     for _ in 0..ORDERS_MAX {
         let output = match perform(ctx, client, &request).await {
-            // A landing may last for days, so an outage must not end it.
+            // A landing or a plan may last for days, so an outage must not end it.
             Err(error) if error.code == HOST_UNAVAILABLE => return Err(paused(ctx, error.message)),
             answer => answer?,
         };
@@ -166,6 +167,10 @@ async fn perform(ctx: &TaskCtx, client: &Client, request: &RepoAction) -> Result
     loop {
         let is_last = ctx.is_cancelled();
         let (output, error) = match client.artifacts().act_on_repository(ctx.task_id(), request).await {
+            Ok(mut result) if !result.pictures.is_empty() => {
+                result.output[PICTURES] = Box::pin(store_pictures(ctx, &result.pictures)).await?;
+                (result.output, result.error)
+            }
             Ok(result) if result.logs.is_empty() => (result.output, result.error),
             Ok(mut result) => {
                 result.output[LOGS] = Box::pin(store_logs(ctx, &result.logs)).await;
@@ -216,6 +221,16 @@ async fn store_logs(ctx: &TaskCtx, logs: &BTreeMap<String, String>) -> Value {
             Value::Null
         }
     }
+}
+
+/// Returns the reference of the artifact.
+async fn store_pictures(ctx: &TaskCtx, encoded: &BTreeMap<String, String>) -> Result<Value, TaskError> {
+    let decoded: Result<Vec<Vec<u8>>, _> = encoded.values().map(|text| STANDARD.decode(text)).collect();
+    let decoded =
+        decoded.map_err(|error| invalid(&format!("the node has sent a damaged picture: {error}")))?;
+    let files: Vec<(&str, &[u8])> =
+        encoded.keys().map(String::as_str).zip(decoded.iter().map(Vec::as_slice)).collect();
+    Ok(json!(upload(ctx, PICTURES, &files).await?))
 }
 
 /// The rules free the slot, and assign the task again without counting this attempt.

@@ -41,7 +41,10 @@ pub fn delivery(bytes: &[u8]) {
             Change::PullRequest(request) => check_pull_request(kind, request, body),
             Change::Status { .. } => {}
             Change::Ignored { reason } => check_line(reason),
-            Change::Closed { .. } | Change::Issue { .. } | Change::Command { .. } => {}
+            Change::Closed { .. }
+            | Change::Issue { .. }
+            | Change::IssueOfTeam { .. }
+            | Change::Command { .. } => {}
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The arguments of the built-in actions. The compiler checks files against this table. Tests compare it with the
 //! types that execute the actions, with the JSON Schema and with the manual.
 
-use orc_api::repo_actions::{COMMENT, GET_ISSUE, LAND, MERGE, PULL_REQUEST, REVIEW};
+use orc_api::repo_actions::{COMMENT, GET_ISSUE, LAND, MERGE, PLAN, PULL_REQUEST, REVIEW};
 use serde::de::{self, DeserializeOwned, Visitor};
 
 pub const HTTP: &str = "http";
@@ -86,7 +86,12 @@ pub const ALL: &[BuiltIn] = &[
         arguments: &[("summary", Kind::Text), ("blocking", Kind::Boolean), ("comments", Kind::Any)],
         required_count: 1,
     },
-    BuiltIn { name: GET_ISSUE, arguments: &[("issue", Kind::Count)], required_count: 0 },
+    BuiltIn {
+        name: GET_ISSUE,
+        arguments: &[("issue", Kind::Count), ("pictures", Kind::Boolean)],
+        required_count: 0,
+    },
+    BuiltIn { name: PLAN, arguments: &[("tasks", Kind::Any), ("label", Kind::Text)], required_count: 2 },
 ];
 
 impl BuiltIn {

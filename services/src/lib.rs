@@ -13,6 +13,7 @@ pub mod notifications;
 pub mod peers;
 mod proposer;
 pub mod render;
+pub mod repetition;
 pub mod replica;
 pub mod repositories;
 pub mod secrets;

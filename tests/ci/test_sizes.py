@@ -12,7 +12,7 @@ ROOT = Path(__file__).resolve().parents[2]
 # The number of successive commits that cover each suite. docs/internals/testing.md states them.
 COMMITS = {
     "chaos-pipelines": 3, "chaos-smoke": 3, "git-histories": 100, "histories": 32, "install-ci": 2, "interop": 10,
-    "landings": 20, "laws": 50, "sim": 16, "sim-breaks": 32, "test-dashboard": 4, "test-packages": 3,
+    "backlogs": 20, "landings": 20, "laws": 50, "sim": 16, "sim-breaks": 32, "test-dashboard": 4, "test-packages": 3,
 }  # fmt: skip
 
 

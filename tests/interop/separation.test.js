@@ -12,7 +12,7 @@ import { CALLED, MARKER, PAY, connect, startFixture } from "./separation/fixture
 import { RULES } from "./separation/rules.js";
 
 /** The reads whose answers have only ids and times. */
-const UNMARKED = ["waitForAny", "getSchedule", "getNextTimes"];
+const UNMARKED = ["waitForAny", "getSchedule", "getNextTimes", "listAgentWork", "getAgentFigures"];
 
 describe("the separation of repositories", () => {
   const shared = scope();

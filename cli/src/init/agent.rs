@@ -14,6 +14,7 @@ use crate::{Failure, Out, output::note};
 
 /// The example of the README. Its `sandbox` is that of a Node project.
 const FLOW: &str = include_str!("issue.yaml");
+const PLAN: &str = include_str!("plan.yaml");
 
 struct Written {
     /// The file for issues comes first.
@@ -24,8 +25,19 @@ struct Written {
 }
 
 /// `of_host` is the file of the host's own CI, which makes a second one needless.
-pub(super) fn run(out: &Out, root: &Path, of_host: Option<&str>) -> Result<(), Failure> {
-    let Written { paths, kept, recipes } = write(root, of_host.is_none())?;
+pub(super) fn run(out: &Out, root: &Path, of_host: Option<&str>, plans: bool) -> Result<(), Failure> {
+    let plan = root.join(FOLDER).join("plan.yaml");
+    if let Some(found) = existing(&plan).filter(|_| plans) {
+        return Err(exists(&found));
+    }
+    if plans && existing(&root.join(FOLDER).join("issue.yaml")).is_some() {
+        return add_plan(out, &plan);
+    }
+    let Written { mut paths, kept, recipes } = write(root, of_host.is_none())?;
+    if plans {
+        create(&plan, PLAN)?;
+        paths.push(plan);
+    }
     let files: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
     let languages: Vec<&str> = recipes.iter().map(|recipe| recipe.language).collect();
     let line = format!("Wrote {} for {}", files.join(" and "), languages.join(" and "));
@@ -44,7 +56,17 @@ pub(super) fn run(out: &Out, root: &Path, of_host: Option<&str>) -> Result<(), F
     }
     warn(root, &recipes);
     out.hint("next: git add .orc && git commit -m 'Let an agent resolve issues' && git push");
-    out.hint("then, while `orc dev` runs in another terminal: orc repo add URL --agent --poll 5s");
+    let flag = if plans { "--plan" } else { "--agent" };
+    out.hint(&format!("then, while `orc dev` runs in another terminal: orc repo add URL {flag} --poll 5s"));
+    Ok(())
+}
+
+/// For a project whose agents resolve issues already.
+fn add_plan(out: &Out, path: &Path) -> Result<(), Failure> {
+    create(path, PLAN)?;
+    let file = path.display().to_string();
+    out.item(&json!({ "file": file, "files": [file], "languages": [] }), &file, || format!("Wrote {file}"))?;
+    out.hint("next, push the file. Then `orc repo check NAME --create-labels` names the grant that it needs");
     Ok(())
 }
 
@@ -101,6 +123,14 @@ mod tests {
             let compiled = Compiler::new(&ClusterConfig::default()).file_of_clone(&path, text.as_bytes());
             assert_eq!(compiled.unwrap().warnings, [""; 0], "{text}");
         }
+    }
+
+    #[test]
+    fn the_file_for_plans_has_no_warning() {
+        let folder = folder_with(&[(".orc/plan.yaml", PLAN)]);
+        let compiled = Compiler::new(&ClusterConfig::default())
+            .file_of_clone(&folder.path().join(".orc/plan.yaml"), PLAN.as_bytes());
+        assert_eq!(compiled.unwrap().warnings, [""; 0]);
     }
 
     #[test]

@@ -29,6 +29,9 @@ pub struct InitArgs {
     /// Also writes .orc/issue.yaml, which lets an agent resolve issues, and runs the tests in a sandbox
     #[arg(long)]
     agent: bool,
+    /// Like --agent, and also writes .orc/plan.yaml, which splits a requirement into such issues
+    #[arg(long)]
+    plan: bool,
     /// Writes .orc/ci.yaml although the host's own CI already tests pull requests
     #[arg(long)]
     ci: bool,
@@ -37,8 +40,8 @@ pub struct InitArgs {
 pub(crate) fn run(out: &Out, args: InitArgs) -> Result<(), Failure> {
     let root = args.folder.unwrap_or_default();
     let of_host = host_ci::find(&root).filter(|_| !args.ci);
-    if args.agent {
-        return agent::run(out, &root, of_host.as_deref());
+    if args.agent || args.plan {
+        return agent::run(out, &root, of_host.as_deref(), args.plan);
     }
     if let Some(path) = of_host.filter(|_| existing(&root.join(FOLDER).join("ci.yaml")).is_none()) {
         let line =

@@ -49,6 +49,18 @@ pub(super) async fn after_adding(
     Ok(())
 }
 
+/// Creates the labels in the new tracker, and shows the checks that concern it.
+pub(super) async fn after_new_tracker(global: &Global, client: &Client, name: &str) -> Result<(), Failure> {
+    let mut report = request(global, client, name, true).await?;
+    report.checks.retain(|check| ["tracker", "label"].contains(&check.name.as_str()));
+    note(&text(&report));
+    if report.checks.iter().any(|check| check.status == "error") {
+        Err(Failure::ChecksFailed)
+    } else {
+        Ok(())
+    }
+}
+
 async fn request(
     global: &Global,
     client: &Client,

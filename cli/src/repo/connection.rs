@@ -1,12 +1,18 @@
 //! `orc repo add`, `repair` and `remove`. The host's token is never an argument, because `ps` would show it.
 
-use std::{io::IsTerminal, path::PathBuf};
+use std::{
+    io::IsTerminal,
+    path::{Path, PathBuf},
+};
 
 use clap::Args;
 use console::Term;
 use orc_client::{
     Client,
-    wire::{AddRepo, RepairRepo, RepoReport, repo_actions::LAND},
+    wire::{
+        AddRepo, RepairRepo, RepoReport,
+        repo_actions::{LAND, PLAN},
+    },
 };
 
 use super::{check, settings::SettingsArgs, text};
@@ -36,6 +42,9 @@ pub struct AddArgs {
     /// Sets up the files of `orc init --agent`: grants agent and repo.land, creates the label, and checks everything
     #[arg(long)]
     agent: bool,
+    /// Like --agent, for the files of `orc init --plan`: also grants repo.plan
+    #[arg(long)]
+    plan: bool,
     #[command(flatten)]
     access: HostArgs,
     #[command(flatten)]
@@ -62,11 +71,13 @@ pub(super) async fn add(global: &Global, out: &Out, client: &Client, args: AddAr
     let is_http = args.url.starts_with("https://") || args.url.starts_with("http://");
     let mut question = "Token that can read the code, manage hooks and write statuses (hidden): ";
     let mut settings = args.settings.request()?;
-    if args.agent {
+    let has_agent = args.agent || args.plan;
+    if has_agent {
         question = "Token that can write the code, pull requests, issues and statuses (hidden): ";
         let actions = settings.grant_actions.get_or_insert_default();
-        actions.retain(|action| action != "agent" && action != LAND);
-        actions.extend(["agent", LAND].map(str::to_owned));
+        let needed: Vec<&str> = ["agent", LAND].into_iter().chain(args.plan.then_some(PLAN)).collect();
+        actions.retain(|action| !needed.contains(&action.as_str()));
+        actions.extend(needed.into_iter().map(str::to_owned));
     }
     let (mut body, may_fork) = (AddRepo::default(), settings.agent_fork.is_none());
     body.settings = Some(settings);
@@ -81,7 +92,7 @@ pub(super) async fn add(global: &Global, out: &Out, client: &Client, args: AddAr
         ids::remember(client, run);
         out.hint("to follow it: orc runs watch @last");
     }
-    if args.agent {
+    if has_agent {
         return check::after_adding(global, out, client, &report.repo.name, may_fork).await;
     }
     Ok(())
@@ -116,11 +127,27 @@ fn print(out: &Out, report: &RepoReport, state: &str) -> Result<(), Failure> {
 }
 
 impl HostArgs {
-    /// Asks the question only on a terminal, and only if no file or variable has the token.
     fn token(&self, question: Option<&str>) -> Result<Option<String>, Failure> {
+        let flag = if self.token_file.is_some() { "--token-file" } else { "--app-key" };
+        Secret { flag, variable: TOKEN_VARIABLE, question }
+            .read(self.token_file.as_deref().or(self.app_key.as_deref()))
+    }
+}
+
+/// The places from which a token or a key is read.
+pub(super) struct Secret<'a> {
+    /// The flag that names its file.
+    pub(super) flag: &'a str,
+    pub(super) variable: &'a str,
+    pub(super) question: Option<&'a str>,
+}
+
+impl Secret<'_> {
+    /// Asks the question only on a terminal, and only if no file or variable has the value.
+    pub(super) fn read(&self, file: Option<&Path>) -> Result<Option<String>, Failure> {
         let terminal = Term::stderr();
-        let variable = std::env::var(TOKEN_VARIABLE).ok().filter(|token| !token.is_empty());
-        let token = match (self.token_file.as_ref().or(self.app_key.as_ref()), variable, question) {
+        let variable = std::env::var(self.variable).ok().filter(|token| !token.is_empty());
+        let token = match (file, variable, self.question) {
             (Some(file), ..) => values::read_text(file)?,
             (None, Some(token), _) => token,
             (None, None, Some(question)) if std::io::stdin().is_terminal() && terminal.is_term() => terminal
@@ -130,9 +157,7 @@ impl HostArgs {
             (None, None, _) => String::new(),
         };
         match token.trim() {
-            "" if self.token_file.is_some() => {
-                Err(Failure::Usage("--token-file: the file is empty".to_owned()))
-            }
+            "" if file.is_some() => Err(Failure::Usage(format!("{}: the file is empty", self.flag))),
             "" => Ok(None),
             token => Ok(Some(token.to_owned())),
         }

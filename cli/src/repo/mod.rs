@@ -1,5 +1,6 @@
 //! `orc repo`: connects repositories, whose commits then run their own workflow files.
 
+mod agents;
 mod check;
 mod connection;
 mod env;
@@ -57,6 +58,11 @@ pub enum RepoCommand {
         #[command(flatten)]
         watch: WatchArg,
     },
+    /// Lists the issues of a repository's agents with who has to act, and adds up merges, cost and waste
+    #[command(
+        after_help = "Examples:\n  orc repo agents acme/shop --since 7d\n  orc repo agents acme/shop --needs-person\n  orc repo agents acme/shop --plan 12"
+    )]
+    Agents(agents::AgentsArgs),
     /// Lists the workflow files of a branch or tag
     #[command(after_help = "Example:\n  orc repo files acme/shop -o json")]
     Files {
@@ -68,7 +74,7 @@ pub enum RepoCommand {
     },
     /// Changes settings and grants; an empty value clears one
     #[command(
-        after_help = "Examples:\n  orc repo set acme/shop --tags 'v*' --grant-actions http\n  orc repo set acme/shop --notify ''"
+        after_help = "Examples:\n  orc repo set acme/shop --tags 'v*' --grant-actions http\n  orc repo set acme/shop --tracker linear:ENG\n  orc repo set acme/shop --notify ''"
     )]
     Set {
         /// The repository's name
@@ -155,6 +161,7 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RepoCommand) -> Res
             })
             .await
         }
+        RepoCommand::Agents(args) => agents::run(global, out, &client, args).await,
         RepoCommand::Files { name, reference } => {
             let mut query = RepoFilesQuery::default();
             query.reference = reference;
@@ -165,12 +172,7 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RepoCommand) -> Res
             let repo = with_timeout(global, async { Ok(repos.get(&name).await?) }).await?;
             out.item(&repo, &name, || text::details(&repo, out))
         }
-        RepoCommand::Set { name, settings } => {
-            let settings = settings.request()?;
-            let repo = with_timeout(global, async { Ok(repos.set(&name, &settings).await?) }).await?;
-            repo.warnings.iter().for_each(|warning| crate::output::note(&format!("warning: {warning}")));
-            out.item(&repo, &name, || text::details(&repo, out))
-        }
+        RepoCommand::Set { name, settings } => set(global, out, &client, &name, &settings.request()?).await,
         RepoCommand::Env(command) => env::run(global, out, &repos, command).await,
         RepoCommand::Run { name, reference, file, commit, inputs, watch } => {
             let mut request = orc_client::wire::RunRepo::default();
@@ -194,6 +196,19 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RepoCommand) -> Res
         RepoCommand::Repair { name, access } => connection::repair(global, out, &client, &name, access).await,
         RepoCommand::Remove { name } => connection::remove(global, out, &client, &name).await,
     }
+}
+
+async fn set(
+    global: &Global,
+    out: &Out,
+    client: &Client,
+    name: &str,
+    settings: &orc_client::wire::RepoSettings,
+) -> Result<(), Failure> {
+    let repo = with_timeout(global, async { Ok(client.repos().set(name, settings).await?) }).await?;
+    repo.warnings.iter().for_each(|warning| crate::output::note(&format!("warning: {warning}")));
+    out.item(&repo, name, || text::details(&repo, out))?;
+    if settings.tracker.is_some() { check::after_new_tracker(global, client, name).await } else { Ok(()) }
 }
 
 async fn all(client: &Client) -> Result<Vec<RepoView>, Error> {

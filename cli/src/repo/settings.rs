@@ -1,10 +1,11 @@
 //! The flags that `orc repo add` and `orc repo set` share.
 
-use std::time::Duration;
+use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
 use orc_client::wire::RepoSettings;
 
+use super::connection::Secret;
 use crate::{Failure, args::values};
 
 #[derive(Debug, Args)]
@@ -45,6 +46,15 @@ pub struct SettingsArgs {
     /// Accepts that the host's CI runs the commits of agents with its secrets
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     share_ci_secrets: Option<bool>,
+    /// Takes the issues from a team in Linear, such as linear:ENG, or from the host; asks for Linear's key
+    #[arg(long, value_name = "TRACKER")]
+    tracker: Option<String>,
+    /// Reads Linear's API key from this file; - is stdin [default: LINEAR_API_KEY, or a prompt]
+    #[arg(long, value_name = "FILE", requires = "tracker")]
+    tracker_key_file: Option<PathBuf>,
+    /// The address of Linear's API, if it is not the usual one
+    #[arg(long, value_name = "URL", requires = "tracker")]
+    tracker_url: Option<String>,
     /// Shows the verdict of the default branch as an image that needs no token
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     public_badge: Option<bool>,
@@ -82,6 +92,13 @@ impl SettingsArgs {
         settings.grant_submodules = self.grant_submodules.map(without_empty);
         settings.public_badge = self.public_badge;
         settings.public = self.public;
+        if self.tracker.as_ref().is_some_and(|tracker| tracker.starts_with("linear:")) {
+            let question = "API key of Linear that may write (hidden; Enter keeps a stored one): ";
+            let source =
+                Secret { flag: "--tracker-key-file", variable: "LINEAR_API_KEY", question: Some(question) };
+            settings.tracker_key = source.read(self.tracker_key_file.as_deref())?;
+        }
+        (settings.tracker, settings.tracker_url) = (self.tracker, self.tracker_url);
         (settings.agent_fork, settings.share_ci_secrets) = (self.agent_fork, self.share_ci_secrets);
         settings.max_running_tasks = self.max_running_tasks;
         settings.max_active_runs = self.max_active_runs;

@@ -70,6 +70,7 @@ pub(super) fn details(repo: &RepoView, out: &Out) -> String {
         ("", repo.verdict.as_ref().and_then(|verdict| verdict.reason.clone()).unwrap_or_default()),
         ("badge", repo.badge_url.clone().unwrap_or_default()),
         ("public runs", on(repo.public)),
+        ("tracker", repo.tracker.clone().unwrap_or_default()),
         ("agent fork", repo.agent_fork.clone().unwrap_or_default()),
         ("CI secrets", if repo.share_ci_secrets { "shared with agents" } else { "" }.to_owned()),
         ("trusted tags", repo.tags.join(", ")),
@@ -142,6 +143,10 @@ pub(crate) fn commit(git: &GitView) -> String {
         Some(number) => format!("#{number}"),
         None => values::or_dash(git.tag.as_ref().or(git.branch.as_ref())),
     };
+    // The run of an issue only begins at this commit, and has the issue as its title.
+    if git.event == "issue" {
+        return format!("{} {place} at {}", git.repo, short_sha(&git.sha));
+    }
     format!("{} {place} at {} by {}: {}", git.repo, short_sha(&git.sha), git.author, git.message)
 }
 

@@ -1969,6 +1969,22 @@ var Repos = class {
     return (await this.#transport.call("GET", path`/repos/${name}/deliveries`, options)).items;
   }
   /**
+   * The work of agents, newest first. `plan` selects an issue of `repo` and the tasks of its plan.
+   * @param {AgentScope & { plan?: number, needsPerson?: boolean } & ReadOptions} [filter]
+   * @returns {AsyncGenerator<AgentWork, void, void>}
+   */
+  agentWork(filter = {}) {
+    return listItems(this.#transport, "/agent-work", filter);
+  }
+  /**
+   * The merges, the cost and the waste of agents.
+   * @param {AgentScope & ReadOptions} [options]
+   * @returns {Promise<AgentFigures>}
+   */
+  async agentFigures({ signal, ...query } = {}) {
+    return this.#transport.call("GET", "/agent-work/figures", { signal, query });
+  }
+  /**
    * Checks or replaces the token, and creates and tests the hook again.
    * @param {string} name
    * @param {HostAccess & CallOptions} [options]

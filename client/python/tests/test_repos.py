@@ -1,6 +1,7 @@
 """The requests and views of repositories."""
 
 import json
+from datetime import timedelta
 
 from mock_http import answer
 
@@ -59,3 +60,19 @@ def test_a_repository_says_which_schedules_are_paused_and_why_it_has_no_verdict(
     assert (paused.name, paused.paused, paused.next) == (name, True, None)
     assert (active.paused, active.next.year) == (False, 2030)
     assert repo.verdict.reason == "Push a commit."
+
+
+def test_the_work_of_agents_has_its_pull_requests_and_figures(connect, mock):
+    work = {"name": "#7", "phase": "review", "actor": "reviewer", "pullRequests": [{"number": 8, "state": "open"}]}
+    figures = {"total": {"costPerMergeUsd": 1.5}, "byModel": [{"name": "large"}]}
+    node = mock(answer({"items": [work]}), answer(figures), answer({**REPO, "tracker": "linear:ENG"}))
+    repos = connect(node.url).repos
+    [listed] = repos.agent_work("acme/shop", plan=7, needs_person=True)
+    assert (listed.actor, listed.pull_requests[0].number, listed.blockers) == ("reviewer", 8, [])
+    totals = repos.agent_figures(since=timedelta(days=7))
+    assert (totals.total.cost_per_merge_usd, totals.total.merge_rate, totals.by_model[0].name) == (1.5, None, "large")
+    assert repos.set("acme/shop", {"tracker": "linear:ENG", "trackerKey": "key"}).tracker == "linear:ENG"
+    assert [request.target.removeprefix("/api/v1") for request in node.requests[:2]] == [
+        "/agent-work?repo=acme%2Fshop&plan=7&needsPerson=true&limit=200",
+        "/agent-work/figures?since=604800000",
+    ]

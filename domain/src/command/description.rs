@@ -42,6 +42,7 @@ impl Feature {
     pub const PUBLIC_BADGE: Feature = Feature { rules_min: Rules::V6, name: "a public badge" };
     pub const AGENT_SECRETS: Feature =
         Feature { rules_min: Rules::V7, name: "a setting for the secrets of the host's CI" };
+    pub const TRACKER: Feature = Feature { rules_min: Rules::V7, name: "a tracker of a repository" };
     pub const REF_PATTERNS: Feature =
         Feature { rules_min: Rules::V6, name: "a pattern with `!`, `?`, `[]` or `{}`" };
 

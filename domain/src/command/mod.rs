@@ -642,6 +642,7 @@ impl RepositoryCommand {
                     (settings.agent_fork.is_some() || settings.shares_secrets_with_agents)
                         .then_some(Feature::AGENT_SECRETS),
                 )
+                .using(settings.linear.is_some().then_some(Feature::TRACKER))
                 .since(settings.fields_rules_min(), "the id of a repository")
                 .since(settings.grants.fields_rules_min(), Feature::SUBMODULE_GRANTS.name),
             RepositoryCommand::Remove { name } => Operation::RemoveRepository.on(name),
@@ -679,6 +680,9 @@ impl DeliveryCommand {
                 if pending.change == RefChange::FailedOnHost =>
             {
                 unaudited().since(Rules::V7, "the failure of a workflow of the host")
+            }
+            DeliveryCommand::Intake { command: IntakeCommand::Work(_), .. } => {
+                unaudited().since(Rules::V7, "the work on an issue")
             }
             // Only a manual run has a caller.
             DeliveryCommand::Intake { repo, command: IntakeCommand::Receive(pending), .. } => {

@@ -9,7 +9,7 @@ use crate::{
     Occurrence, PendingDelivery, RefChange, Rejection, Repository, RepositoryRejection, RuleChange, Run,
     RunNumbers, RunStatus, State, Step, StepStatus, Text, USER_LABEL,
     command::description::shortened,
-    decide::{Decided, job, lineage, run, signal, workflow},
+    decide::{Decided, job, lineage, run, signal, work_item, workflow},
 };
 
 pub(super) fn decide(state: &State, command: &DeliveryCommand, user: Option<&Text>) -> Decided {
@@ -68,6 +68,7 @@ pub(super) fn decide(state: &State, command: &DeliveryCommand, user: Option<&Tex
         }
         IntakeCommand::EndStatusCheck => Ok(vec![event(DeliveryEvent::StatusCheckEnded { repo })]),
         IntakeCommand::WakeMerges { tasks } => Ok(job::wake_merges(state, tasks)),
+        IntakeCommand::Work(command) => work_item::decide(state, &repo, command),
     }
 }
 
@@ -150,7 +151,8 @@ fn start(
         return Ok(Vec::new());
     }
     let (run, mut create) = (create.id, create.clone());
-    if let Some(intake) = state.intakes.get(&repo).filter(|_| state.has(RuleChange::RunsHaveNumbers)) {
+    let takes_number = state.has(RuleChange::RunsHaveNumbers) && create.earlier.is_none();
+    if let Some(intake) = state.intakes.get(&repo).filter(|_| takes_number) {
         let number = intake.run_numbers.next(&git.path);
         create.origin.git = Some(Arc::new(GitOrigin { run_number: Some(number), ..(**git).clone() }));
         create.labels.entry(RunNumbers::LABEL.into()).or_insert_with(|| number.to_string().into());
@@ -213,7 +215,10 @@ fn finish(
         events.extend(lineage::ask_again(state, &repo, reference));
     }
     if let (HeadChange::Remove, RefChange::Issue(number)) = (head, change) {
-        let is_of_it = |_: &Run, git: &GitOrigin| git.repo == repo && git.event == GitEvent::Issue(*number);
+        let team = state.repositories.get(&repo).and_then(|row| row.settings.issue(*number).team);
+        let is_of_it = |_: &Run, git: &GitOrigin| {
+            git.repo == repo && git.event == GitEvent::Issue(*number) && git.team == team
+        };
         events = cancel_runs(state, is_of_it, "the issue was closed");
     }
     if let RefChange::Approved { run, .. } = change {

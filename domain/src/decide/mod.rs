@@ -59,7 +59,8 @@ pub mod task;
 pub mod truncate;
 mod trust;
 pub mod vars;
-pub mod workflow;
+pub mod work_item;
+mod workflow;
 pub mod workspace;
 
 use alloc::{format, vec, vec::Vec};

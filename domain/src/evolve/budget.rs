@@ -13,10 +13,14 @@ pub(super) fn changed(state: &mut State, event: &BudgetEvent) {
             change_account(state, key, |account| account.balance = *balance)
         }
         BudgetEvent::MeterOpened { task, meter } => opened(state, *task, meter),
-        BudgetEvent::Spent { task, token, amount, .. } => spent(state, *task, *token, *amount),
+        BudgetEvent::Spent { task, token, amount, model, .. } => {
+            spent(state, *task, *token, *amount);
+            add_to_work(state, (*task, *token), *amount, model.as_ref(), false);
+        }
         BudgetEvent::SpentGuess { task, token, amount, model, .. } => {
             spent(state, *task, *token, *amount);
             mark_guess(state, *task, *token, model.as_ref());
+            add_to_work(state, (*task, *token), *amount, model.as_ref(), true);
         }
         BudgetEvent::Raised { key, amount } => {
             change_account(state, key, |account| add(&mut account.balance.raised, *amount));
@@ -42,6 +46,7 @@ fn opened(state: &mut State, task: TaskId, meter: &Meter) {
     });
     if meter.spent > 0 {
         add_to_totals(state, task, meter, meter.spent);
+        add_to_work(state, (task, meter.token), meter.spent, None, false);
     }
 }
 
@@ -58,6 +63,18 @@ fn spent(state: &mut State, task: TaskId, token: Token, amount: MicroUsd) {
         cost.meters.iter_mut().filter(|own| own.token == token).for_each(|own| add(&mut own.spent, amount));
     });
     add_to_totals(state, task, &meter, amount);
+}
+
+fn add_to_work(
+    state: &mut State,
+    (task, token): (TaskId, Token),
+    amount: MicroUsd,
+    model: Option<&Text>,
+    is_guess: bool,
+) {
+    if let Some(&(top, _)) = state.meter(task, token).and_then(|meter| meter.runs.last()) {
+        super::work_item::spent(state, top, amount, model, is_guess);
+    }
 }
 
 fn mark_guess(state: &mut State, task: TaskId, token: Token, model: Option<&Text>) {

@@ -18,7 +18,8 @@ pub(super) fn changed(state: &mut State, event: &DeliveryEvent) {
             intake.pending.push((**pending).clone());
         }),
         DeliveryEvent::RunStarted { repo, delivery, path, sha, run } => {
-            let has_number = state.has(RuleChange::RunsHaveNumbers);
+            let has_number = state.has(RuleChange::RunsHaveNumbers)
+                && state.runs.get(run).is_none_or(|run| run.earlier.is_none());
             change_intake(state, repo, |intake| {
                 if has_number {
                     intake.run_numbers.take(path);
@@ -42,13 +43,8 @@ pub(super) fn changed(state: &mut State, event: &DeliveryEvent) {
             super::check::marked(state, git, *mark);
         }
         DeliveryEvent::LineageAwaited { run, .. } => state.change_run(*run, |run| run.awaits_lineage = true),
-        DeliveryEvent::LineageRenewed { run, withdrawal, .. } => {
-            state.change_run(*run, |run| run.awaits_lineage = false);
-            if withdrawal.is_some() {
-                state.change_run(*run, |run| run.error.clone_from(withdrawal));
-                super::environment::withdrawn(state, *run);
-            }
-        }
+        DeliveryEvent::LineageRenewed { run, withdrawal, .. } => renewed(state, *run, withdrawal.as_ref()),
+        DeliveryEvent::WorkChanged { key, change } => super::work_item::changed(state, key, change),
         DeliveryEvent::QueueLeft { run, .. } => state.change_run(*run, Run::leave_group),
         DeliveryEvent::StatusCheckBegan { repo } => restored(state, repo),
         DeliveryEvent::StatusCheckEnded { repo } => {
@@ -78,6 +74,14 @@ pub(super) fn changed(state: &mut State, event: &DeliveryEvent) {
                 resumed.next = *next;
             }
         }),
+    }
+}
+
+fn renewed(state: &mut State, run: crate::RunId, withdrawal: Option<&crate::Failure>) {
+    state.change_run(run, |run| run.awaits_lineage = false);
+    if withdrawal.is_some() {
+        state.change_run(run, |run| run.error = withdrawal.cloned());
+        super::environment::withdrawn(state, run);
     }
 }
 
@@ -111,7 +115,7 @@ pub(super) fn run_started(state: &mut State, run: RunId) {
     change_intake(state, &git.repo, |intake| intake.pending.push(pending));
 }
 
-fn change_intake(state: &mut State, repo: &Text, change: impl FnOnce(&mut Intake)) {
+pub(super) fn change_intake(state: &mut State, repo: &Text, change: impl FnOnce(&mut Intake)) {
     if !state.intakes.contains(repo) {
         state.intakes.insert(repo.clone(), Intake::default());
     }

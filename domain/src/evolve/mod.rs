@@ -39,6 +39,7 @@ mod share;
 mod sign_in;
 mod task;
 mod trust;
+mod work_item;
 mod workflow;
 mod workspace;
 
@@ -286,6 +287,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         artifact::run_created(state, create);
         commit_status::run_created(state, create);
         check::run_created(state, create);
+        work_item::run_created(state, create);
     }
     if let Some(run) = event.wakes_run() {
         idle::wake_with_ancestors(state, run);

@@ -39,6 +39,7 @@ pub(super) fn changed(state: &mut State, event: &RepositoryEvent) {
 
 fn removed(state: &mut State, name: &Text) {
     super::delivery::repository_removed(state, name);
+    super::work_item::repository_removed(state, name);
     super::environment::repository_removed(state, name);
     super::share::repository_removed(state, name);
     super::commit_status::repository_removed(state, name);

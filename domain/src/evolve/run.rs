@@ -178,6 +178,7 @@ pub(super) fn ended(state: &mut State, event: &Event) {
         crate::evolve::environment::ended(state, *id, *conclusion);
     }
     crate::evolve::check::run_ended(state, *id);
+    crate::evolve::work_item::run_ended(state, *id);
     crate::evolve::schedule::run_ended(state, *id);
     state.archive_run(*id);
 }

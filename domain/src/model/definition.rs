@@ -123,6 +123,13 @@ impl Definition {
         self.all_steps().any(StepDef::is_costly)
     }
 
+    /// Whether a step pays for an agent, or lands or plans its work.
+    pub fn has_agent_work(&self) -> bool {
+        self.all_steps().any(|step| step.facts().is_agent)
+            || self.has_action("repo.land")
+            || self.has_action("repo.plan")
+    }
+
     /// The steps of a block. Block 0 is the workflow itself.
     pub fn block(&self, block: BlockIx) -> &[StepDef] {
         match block.checked_sub(1) {

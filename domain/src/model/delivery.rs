@@ -262,7 +262,7 @@ pub enum RefChange {
         occurrence: Occurrence,
         next: Occurrence,
     },
-    /// The issue with this number was closed, or its labels have changed.
+    /// The issue with this number, or its [`WorkItem`](crate::WorkItem), has changed.
     Issue(u64),
     /// This run of the default branch has failed.
     Failed(RunId),
@@ -420,6 +420,7 @@ pub enum IntakeCommand {
     WakeMerges {
         tasks: Vec<crate::TaskId>,
     },
+    Work(Box<crate::WorkCommand>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -446,6 +447,7 @@ pub enum DeliveryEvent {
     ScheduleResumed { repo: Text, schedule: FileScheduleKey, next: Occurrence },
     // A deployment that has started gets a further answer. With `withdrawal`, it ends before its first script.
     LineageRenewed { repo: Text, run: RunId, withdrawal: Option<crate::Failure> },
+    WorkChanged { key: crate::WorkKey, change: crate::WorkChange },
 }
 
 impl DeliveryEvent {
@@ -453,6 +455,15 @@ impl DeliveryEvent {
         match self {
             DeliveryEvent::BaselineAdded { heads, .. } => heads.len() * 128,
             DeliveryEvent::SchedulesSet { schedules, .. } => schedules.len() * 256,
+            DeliveryEvent::WorkChanged { change, .. } => match change {
+                crate::WorkChange::Ticket(ticket) => {
+                    1_024
+                        + ticket.blockers.len() * 128
+                        + ticket.advice.iter().map(|advice| advice.body.len()).sum::<usize>()
+                }
+                crate::WorkChange::Plan(plan) => plan.requirement.len() + plan.tasks.len() * 256,
+                _ => 1_024,
+            },
             DeliveryEvent::Received { .. }
             | DeliveryEvent::RunStarted { .. }
             | DeliveryEvent::StatusClosed { .. }

@@ -47,6 +47,8 @@ pub struct GitOrigin {
     pub lists_changes: bool,
     /// Counts up for the file. Retries and reruns keep it. Filled in by the rules.
     pub run_number: Option<u64>,
+    /// The team in Linear whose issue has started the run.
+    pub team: Option<Text>,
 }
 
 layout! {
@@ -62,6 +64,7 @@ layout! {
     11 since V6: has_granted_submodules;
     12 since V7: lists_changes;
     13 since V7: run_number;
+    14 since V7: team;
 }
 
 impl GitOrigin {

@@ -51,5 +51,6 @@ pub mod snapshot;
 mod sorted_text;
 pub mod step;
 pub mod task;
+pub mod work_item;
 pub mod workflow;
 pub mod workspace;

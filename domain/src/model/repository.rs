@@ -68,6 +68,19 @@ pub struct RepositorySettings {
     pub agent_fork: Option<AgentFork>,
     /// Whether an operator has accepted that the host's CI gives its secrets to the commits of agents.
     pub shares_secrets_with_agents: bool,
+    /// The team whose issues replace those of the host.
+    pub linear: Option<LinearTeam>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LinearTeam {
+    /// Such as `ENG`.
+    pub key: Text,
+    pub api_url: Text,
+    /// Linear's id of the hook.
+    pub hook_id: Option<Text>,
+    /// Earlier labels start nothing.
+    pub connected_at: Timestamp,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,9 +100,23 @@ layout! {
     7 since V6: limits;
     8 since V7: agent_fork;
     9 since V7: shares_secrets_with_agents;
+    10 since V7: linear;
 }
 
 impl RepositorySettings {
+    /// The issue with this number in the present tracker.
+    pub fn issue(&self, number: u64) -> crate::IssueId {
+        crate::IssueId { team: self.linear.as_ref().map(|team| team.key.clone()), number }
+    }
+
+    /// The name of that issue's [`Head`](crate::Head) and deliveries.
+    pub fn issue_reference(&self, number: u64) -> Text {
+        match &self.linear {
+            Some(team) => alloc::format!("issues/{}-{number}", team.key).into(),
+            None => alloc::format!("issues/{number}").into(),
+        }
+    }
+
     /// The level of a commit. A pull request is never trusted, whatever the name of its branch.
     pub fn trust_of(&self, rules: Rules, git: &GitOrigin, is_fork: bool) -> Trust {
         let is_trusted = match (git.pr, &git.tag) {

@@ -104,6 +104,8 @@ pub struct State {
     /// By the names of the repository and the ref.
     pub heads: Table<Text, crate::Head>,
     pub statuses: Table<Text, crate::CommitStatus>,
+    /// By [`WorkKey::text`](crate::WorkKey::text).
+    pub work_items: Table<Text, crate::WorkItem>,
     pub schedules: Table<ScheduleId, Schedule>,
     /// The workspaces of live runs, and of ended runs until they expire.
     pub workspaces: Table<WorkspaceKey, Workspace>,
@@ -294,6 +296,7 @@ impl State {
             + self.deliveries.waiting()
             + self.intakes.waiting()
             + self.heads.waiting()
+            + self.work_items.waiting()
             + self.statuses.waiting()
             + self.schedules.waiting()
             + self.outputs.waiting()

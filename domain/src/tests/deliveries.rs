@@ -5,10 +5,10 @@ use crate::tests::{
     *,
 };
 
-const REPO: &str = "acme/shop";
+pub(super) const REPO: &str = "acme/shop";
 const PULL: &str = "refs/pull/7/head";
 
-fn connect(cluster: &mut Cluster) {
+pub(super) fn connect(cluster: &mut Cluster) {
     let credentials = Some(Sealed { key_id: "key".into(), bytes: vec![1] });
     let put = RepositoryCommand::Put {
         name: REPO.into(),
@@ -19,7 +19,7 @@ fn connect(cluster: &mut Cluster) {
     cluster.ok(put.into());
 }
 
-fn repo_id(cluster: &Cluster) -> u64 {
+pub(super) fn repo_id(cluster: &Cluster) -> u64 {
     cluster.state.repositories.get(&REPO.into()).expect("it is connected").id
 }
 

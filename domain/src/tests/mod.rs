@@ -67,6 +67,7 @@ mod timeouts;
 mod truncation;
 mod trust;
 mod waits;
+mod work_items;
 mod workflows;
 mod workspaces;
 

@@ -43,23 +43,19 @@ pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
         poll,
         hook_base: gateway.hook_base(hook_base.as_deref()),
     };
-    gateway
-        .require_rules(if body.app_id.is_some() { Feature::GITHUB_APP } else { Feature::REPOSITORIES })
-        .await?;
-    if changes.grant_submodules.as_ref().is_some_and(|patterns| !patterns.is_empty()) {
-        gateway.require_rules(Feature::SUBMODULE_GRANTS).await?;
-    }
-    if limits != orc_domain::RepositoryLimits::default() {
-        gateway.require_rules(Feature::REPOSITORY_LIMITS).await?;
-    }
-    if changes.public == Some(true) {
-        gateway.require_rules(Feature::PUBLIC_RUNS).await?;
-    }
-    if changes.share_ci_secrets == Some(true) {
-        gateway.require_rules(Feature::AGENT_SECRETS).await?;
-    }
-    if changes.public_badge == Some(true) {
-        gateway.require_rules(Feature::PUBLIC_BADGE).await?;
+    let has_submodules = changes.grant_submodules.as_ref().is_some_and(|patterns| !patterns.is_empty());
+    for (is_used, feature) in [
+        (body.app_id.is_some(), Feature::GITHUB_APP),
+        (true, Feature::REPOSITORIES),
+        (has_submodules, Feature::SUBMODULE_GRANTS),
+        (limits != orc_domain::RepositoryLimits::default(), Feature::REPOSITORY_LIMITS),
+        (changes.public == Some(true), Feature::PUBLIC_RUNS),
+        (changes.share_ci_secrets == Some(true), Feature::AGENT_SECRETS),
+        (changes.public_badge == Some(true), Feature::PUBLIC_BADGE),
+    ] {
+        if is_used {
+            gateway.require_rules(feature).await?;
+        }
     }
     gateway.check_ref_patterns("/settings/tags", changes.tags.as_deref()).await?;
     let cipher = gateway.shared_cipher().await?;
@@ -76,7 +72,10 @@ pub async fn add(gateway: Arc<Gateway>, call: Call) -> Answered {
             if let Err(refusal) = gateway.set_agent_fork(&mut settings, &credentials, &changes).await {
                 advice.push(format!("the repository has no fork for agents: {}", refusal.detail()));
             }
-            credentials.notify_url = changes.notify.filter(|url| !url.is_empty());
+            credentials.notify_url = changes.notify.clone().filter(|url| !url.is_empty());
+            let mut connection = Connection { name, settings, credentials };
+            advice.extend(gateway.set_tracker(&mut connection, &changes).await?);
+            let Connection { name, settings, credentials } = connection;
             let sealed = cipher.seal_credentials(&name, &credentials);
             let hook_id = settings.hook_id.clone();
             let stored = gateway.put_repository(&call, &name, settings, Some(sealed), Expect::Absent).await;
@@ -157,7 +156,7 @@ fn checked_base(given: Option<String>) -> Result<Option<Text>, Refusal> {
 }
 
 impl Gateway {
-    fn hook_base(&self, given: Option<&str>) -> String {
+    pub(super) fn hook_base(&self, given: Option<&str>) -> String {
         given.map_or_else(|| self.links.to(""), str::to_owned)
     }
 

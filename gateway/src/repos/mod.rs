@@ -1,5 +1,6 @@
 //! `/repos`: lists and reads connected repositories, and runs their branches.
 
+pub mod agent_work;
 pub mod connection;
 pub mod environments;
 pub mod settings;
@@ -152,6 +153,7 @@ impl From<RepositoryError> for Refusal {
                 Refusal::new(codes::VALIDATION_FAILED, text)
             }
             RepositoryError::UnknownRef(..) => Refusal::not_found(error.to_string()),
+            RepositoryError::Unreadable(error) => error.into(),
             RepositoryError::Inputs(error) => error.into(),
             RepositoryError::Rejected(rejection) => rejection.into(),
             RepositoryError::Unavailable(unavailable) => unavailable.into(),

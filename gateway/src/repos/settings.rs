@@ -7,7 +7,10 @@ use orc_domain::{
     Expect, Feature, HostKind, Repository, RepositoryCommand, RepositorySettings, Sealed, Text, ref_pattern,
 };
 use orc_internal::submodules;
-use orc_services::secrets::RepositoryCredentials;
+use orc_services::{
+    repositories::{Connection, TrackerRequest},
+    secrets::RepositoryCredentials,
+};
 
 use crate::{
     Gateway,
@@ -36,15 +39,21 @@ pub async fn change(gateway: Arc<Gateway>, call: Call) -> Answered {
         let credentials = gateway.repositories.credentials(&row)?;
         gateway.set_agent_fork(&mut settings, &credentials, &changes).await?;
     }
-    if changes.notify.is_some() {
-        let cipher = gateway.shared_cipher().await?;
-        let mut credentials = gateway.repositories.credentials(&row)?;
-        credentials.notify_url = changes.notify.filter(|url| !url.is_empty());
-        sealed = Some(cipher.seal_credentials(&row.name, &credentials));
+    let mut warning = None;
+    if changes.notify.is_some() || changes.tracker.is_some() {
+        let (cipher, credentials) = (gateway.shared_cipher().await?, gateway.repositories.credentials(&row)?);
+        let mut connection = Connection { name: row.name.clone(), settings, credentials };
+        if let Some(url) = &changes.notify {
+            connection.credentials.notify_url = Some(url.clone()).filter(|url| !url.is_empty());
+        }
+        warning = gateway.set_tracker(&mut connection, &changes).await?;
+        (settings, sealed) =
+            (connection.settings, Some(cipher.seal_credentials(&row.name, &connection.credentials)));
     }
     let expect = Expect::Version(row.version);
     let (row, accepted) = gateway.put_repository(&call, &row.name, settings, sealed, expect).await?;
     let mut view = gateway.show_repository(row.clone()).await?;
+    view.warnings.extend(warning);
     if changes.grant_actions.is_some() {
         view.warnings.extend(gateway.repositories.push_warning(&row).await);
     }
@@ -67,6 +76,13 @@ pub(super) fn changed(
         if settings.notifies && !is_http_url(url) {
             return Err(Refusal::invalid("/notify", "`notify` must be an http:// or https:// address"));
         }
+    }
+    match &changes.tracker {
+        Some(tracker) => drop(TrackerRequest::team(tracker)?),
+        None if changes.tracker_key.is_some() || changes.tracker_url.is_some() => {
+            return Err(Refusal::invalid("/tracker", "a key or an address of a tracker needs `tracker`"));
+        }
+        None => {}
     }
     let (grants, text) = (&mut settings.grants, |text: &String| Text::from(text.as_str()));
     for (list, given) in [
@@ -137,6 +153,30 @@ impl Gateway {
             }
         };
         Ok(())
+    }
+
+    /// Returns a warning.
+    pub(super) async fn set_tracker(
+        &self,
+        connection: &mut Connection,
+        changes: &RepoSettings,
+    ) -> Result<Option<String>, Refusal> {
+        let Some(tracker) = &changes.tracker else { return Ok(None) };
+        self.require_rules(Feature::TRACKER).await?;
+        let hook_base = &self.hook_base(connection.settings.hook_base.as_deref());
+        let request = TrackerRequest {
+            tracker,
+            key: changes.tracker_key.as_deref(),
+            api_url: changes.tracker_url.as_deref(),
+            hook_base,
+        };
+        self.repositories.set_tracker(connection, request).await.map_err(|error| match error {
+            // The usual hint is about the token of the git host.
+            orc_services::repositories::RepositoryError::Host(error) => {
+                Refusal::invalid("/tracker", error.to_string())
+            }
+            error => error.into(),
+        })
     }
 
     /// The rules accept any pattern, because a stored one must not prevent other changes.

@@ -10,6 +10,7 @@ use orc_api::{Raw, RepeatQuery, RunStarted, codes};
 use orc_domain::{
     Answer, Command, CreateRun, Definition, Manual, Rejection, Repeat, Run, RunId, StepIx, StepStatus, Text,
 };
+use orc_services::repetition::again;
 use orc_workflow::definition::{readers, suggest::did_you_mean};
 
 use crate::{
@@ -23,7 +24,7 @@ use crate::{
     render,
     runs::{
         relatives,
-        repeat::{again, apply_force, stands_for_commit},
+        repeat::{apply_force, stands_for_commit},
         start::created,
         within,
     },

@@ -10,12 +10,11 @@ use orc_actors::plan::{
 };
 use orc_api::{RepeatQuery, RerunRun, RetryRun, codes};
 use orc_domain::{
-    CreateRun, Definition, DeploymentOrder, Earlier, Origin, Repeat, RuleChange, Rules, Run, RunId,
-    RunStatus, StartedBy, StepDef, WorkflowRef,
+    CreateRun, Definition, DeploymentOrder, Repeat, Rules, Run, RunId, RunStatus, StepDef, WorkflowRef,
 };
+use orc_services::repetition::again;
 use orc_workflow::definition::{readers, repository::Git};
 use serde_json::{Map, Value};
-use uuid::Uuid;
 
 use crate::{
     Gateway,
@@ -24,7 +23,7 @@ use crate::{
         problem::Refusal,
         reply::{Answered, Reply},
     },
-    runs::{start::created, trace::leave_trace},
+    runs::start::created,
 };
 
 /// Shows users the step whose input a rerun has replaced.
@@ -92,28 +91,6 @@ fn may_reuse_approval(create: &CreateRun, definition: &Definition) -> bool {
     let reuses_results = !(create.carried.is_empty() && create.kept.is_empty());
     create.carried.iter().any(|(index, _)| is_guarded(&definition.steps[usize::from(*index)]))
         || (reuses_results && definition.blocks.iter().flatten().any(is_guarded))
-}
-
-/// Prepares a new run with the inputs and labels of `run`, but neither its results nor its trace.
-pub fn again(run: &Run, how: Repeat, rules: Rules) -> CreateRun {
-    let mut labels = run.labels.clone();
-    leave_trace(&mut labels);
-    let mut origin = Origin { by: StartedBy::Api, ..run.origin.clone() };
-    if rules.has(RuleChange::DeploymentsFollowHistory) && origin.repository_file().is_some() {
-        origin.git.iter_mut().for_each(|git| Arc::make_mut(git).order = DeploymentOrder::ByHistory);
-    }
-    CreateRun {
-        inputs: run.inputs.clone(),
-        labels,
-        priority: run.priority,
-        origin,
-        earlier: Some(Earlier { run: run.id, how }),
-        group: run.group.clone(),
-        age: (rules >= Rules::V5).then(|| run.age()),
-        dedupe: run.dedupe.clone(),
-        masks: run.masks_in_inputs(),
-        ..CreateRun::new(RunId(Uuid::now_v7()), run.definition)
-    }
 }
 
 /// With `?force=true`, a repeated run does not keep the age of the earlier run, and may deploy any commit. The

@@ -26,7 +26,7 @@ pub fn continue_trace(call: &Call, labels: &mut Labels) {
 }
 
 /// Removes the trace context from labels that were copied from another run.
-pub fn leave_trace(labels: &mut Labels) {
+fn leave_trace(labels: &mut Labels) {
     labels.remove(TRACEPARENT_LABEL);
     labels.remove(TRACESTATE_LABEL);
 }

@@ -12,7 +12,7 @@ mod github;
 mod gitlab;
 mod host;
 mod journal;
-mod repositories;
+pub(crate) mod repositories;
 mod runs;
 mod selection;
 

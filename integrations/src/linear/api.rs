@@ -17,7 +17,8 @@ use tokio::time::{Instant, sleep};
 use super::{budget::Budget, failure::Failure};
 use crate::{Error, http};
 
-pub(super) const URL: &str = "https://api.linear.app/graphql";
+pub(super) const URL: &str = orc_internal::git_host::LinearAccess::API_URL;
+const UPLOADS: &str = "https://uploads.linear.app";
 const KEY_VARIABLE: &str = "LINEAR_API_KEY";
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 const ERROR_CHARS_MAX: usize = 1_000;
@@ -89,10 +90,7 @@ enum Reply {
 
 impl Api {
     pub(super) fn new(url: &str) -> Result<Self, Error> {
-        let is_plain = |url: &Url| url.username().is_empty() && url.password().is_none();
-        let url =
-            Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https") && is_plain(url));
-        let url = url.ok_or_else(|| {
+        let url = plain_url(url).ok_or_else(|| {
             Error::Usage(format!("--api-url: write an address without a user or password, such as {URL}"))
         })?;
         let key = Credential::from_env(KEY_VARIABLE)?.ok_or_else(|| {
@@ -102,6 +100,31 @@ impl Api {
         })?;
         authorization(&key)?;
         Ok(Api { http: http::client()?, url, key, budget: Budget::default(), health: Health::default() })
+    }
+
+    /// `None` if the address or the key is malformed.
+    pub(super) fn with_key(http: reqwest::Client, url: &str, key: Credential) -> Option<Self> {
+        authorization(&key).ok()?;
+        Some(Api { http, url: plain_url(url)?, key, budget: Budget::default(), health: Health::default() })
+    }
+
+    pub(super) fn may_poll(&self) -> bool {
+        self.budget.may_poll()
+    }
+
+    /// The request for an address in Linear's store of files. `None` for any other address.
+    pub(super) fn upload(&self, address: &str) -> Option<reqwest::RequestBuilder> {
+        let url = plain_url(address)?;
+        let is_stored = match self.url.as_str() == URL {
+            true => url.origin().ascii_serialization() == UPLOADS,
+            false => url.origin() == self.url.origin() && url.path().starts_with("/uploads/"),
+        };
+        let key = authorization(&self.key).ok().filter(|_| is_stored)?;
+        Some(self.http.get(url).header(AUTHORIZATION, key))
+    }
+
+    pub(super) fn http(&self) -> &reqwest::Client {
+        &self.http
     }
 
     async fn send(&self, request: &Value) -> Result<Reply, Failure> {
@@ -125,6 +148,11 @@ impl Api {
         self.budget.observe(&headers, matches!(reply, Ok(Reply::RateLimited)));
         reply
     }
+}
+
+fn plain_url(text: &str) -> Option<Url> {
+    let is_plain = |url: &Url| url.username().is_empty() && url.password().is_none();
+    Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https") && is_plain(url))
 }
 
 /// Reads the key for each request, because OAuth tokens expire and their file is then replaced.

@@ -17,10 +17,16 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_DEFAULT: Duration = Duration::from_secs(10);
 /// Linear's budgets last an hour, so a later reset is an error.
 const PAUSE_MAX: Duration = Duration::from_secs(3_600);
+/// Polls leave this part of a budget unused.
+const RESERVED_PERCENT: i64 = 10;
+/// Linear refills a budget steadily, so a poll is tried again after this time.
+const LOW_FOR: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(super) struct Budget {
     paused_until: Mutex<Option<Instant>>,
+    /// Until this time, the rest of a budget is kept for deliveries and writes.
+    low_until: Mutex<Option<Instant>>,
 }
 
 impl Budget {
@@ -30,8 +36,19 @@ impl Budget {
         (!left.is_zero()).then_some(left)
     }
 
+    pub(super) fn may_poll(&self) -> bool {
+        self.pause_left().is_none() && self.low_until.lock().is_none_or(|until| until <= Instant::now())
+    }
+
     /// Reads the headers of a response. `is_refused` says that Linear refused the request for its rate.
     pub(super) fn observe(&self, headers: &HeaderMap, is_refused: bool) {
+        let number = |name: String| headers.get(name)?.to_str().ok()?.parse::<i64>().ok();
+        let is_low = |(name, _): &(&str, i64)| {
+            let [limit, remaining] =
+                ["limit", "remaining"].map(|part| number(format!("x-ratelimit-{name}-{part}")));
+            limit.zip(remaining).is_some_and(|(limit, remaining)| remaining < limit / 100 * RESERVED_PERCENT)
+        };
+        *self.low_until.lock() = BUDGETS.iter().any(is_low).then(|| Instant::now() + LOW_FOR);
         let Some(pause) = pause(headers, is_refused) else { return };
         tracing::warn!(?pause, "the rate limit of Linear is reached, and calls are paused");
         let mut paused_until = self.paused_until.lock();

@@ -13,6 +13,7 @@ mod keys;
 mod names;
 mod payloads;
 mod runs;
+pub(crate) mod tracker;
 
 use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
 

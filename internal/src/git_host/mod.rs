@@ -3,15 +3,16 @@
 
 mod checks;
 mod merges;
+mod tracker;
 
 use std::{collections::BTreeSet, fmt, pin::Pin, time::Duration};
 
 use orc_api::{GitView, ReadRepository, Timestamp};
-use serde::Serialize;
 
 pub use self::{
     checks::{CommitStatus, FailedJob, ForkRules, WorkflowRun},
     merges::{Hindrance, Merge, MergeMethod, MergeResult, MergeRules},
+    tracker::{BlockingIssue, Issue, Labeling, LinearAccess, NewIssue, Picture, Stage, Tracker},
 };
 use crate::commit_status::{Shown, Status};
 
@@ -19,7 +20,7 @@ use crate::commit_status::{Shown, Status};
 pub type Answer<'a, T> = Pin<Box<dyn Future<Output = Result<T, HostError>> + Send + 'a>>;
 
 /// The client for all repositories of a node. For an idle repository, it keeps only the last lists that it polled.
-pub trait GitHosts: Send + Sync {
+pub trait GitHosts: Tracker {
     /// Finds the host behind the address of a repository, without sending the token. `kind` skips the search.
     fn locate<'a>(&'a self, url: &'a str, kind: Option<HostKind>, token: &'a str) -> Answer<'a, Remote>;
 
@@ -100,18 +101,6 @@ pub trait GitHosts: Send + Sync {
         sha: &'a str,
         request: &'a ReadRepository,
     ) -> Answer<'a, Box<dyn Transfer>>;
-
-    /// `None` if the repository has no such issue.
-    fn issue<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Option<Issue>>;
-
-    /// At most 1,000 issues that have changed since a time, including closed ones.
-    fn changed_issues<'a>(&'a self, remote: &'a Remote, since: Timestamp) -> Answer<'a, Vec<Issue>>;
-
-    /// The labels that an issue got since it was last closed, oldest first.
-    fn labelings<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Vec<Labeling>>;
-
-    /// Whether the title or the body may have been edited after a time on the host's clock.
-    fn is_edited<'a>(&'a self, remote: &'a Remote, issue: &'a Issue, since: Timestamp) -> Answer<'a, bool>;
 
     /// The last 1,000 comments that contain `part`, oldest first. Fails if the thread is too long to read.
     fn comments<'a>(&'a self, remote: &'a Remote, thread: Thread, part: &'a str) -> Answer<'a, Vec<Comment>>;
@@ -266,11 +255,6 @@ pub trait GitHosts: Send + Sync {
     /// Fails with [`HostError::Permission`] if the token lacks the right. It changes nothing on the host.
     fn check_right<'a>(&'a self, remote: &'a Remote, right: Right) -> Answer<'a, ()>;
 
-    /// Whether an issue can get the label. It may belong to the repository's organization.
-    fn has_label<'a>(&'a self, remote: &'a Remote, name: &'a str) -> Answer<'a, bool>;
-
-    fn create_label<'a>(&'a self, remote: &'a Remote, name: &'a str) -> Answer<'a, ()>;
-
     /// The token's account as the author of a commit, in the form `LOGIN <ADDRESS>`. `None` if the token may not
     /// read its account.
     fn author<'a>(&'a self, remote: &'a Remote) -> Answer<'a, Option<String>>;
@@ -320,6 +304,8 @@ pub struct Remote {
     pub is_polling: bool,
     /// The fork that has the branches of agents. The client presents them as branches of the repository itself.
     pub agent_fork: Option<Identity>,
+    /// The team that has the issues and their comments, in place of the host.
+    pub linear: Option<LinearAccess>,
 }
 
 /// What a token needs for the work of agents, besides pushing.
@@ -399,8 +385,13 @@ pub enum Change {
     Closed {
         number: u64,
     },
-    /// The issue was closed, or may have a new label.
+    /// The issue of the host has another state, text or label, or a new comment with a command.
     Issue {
+        number: u64,
+    },
+    /// The same, for an issue of a team in Linear.
+    IssueOfTeam {
+        team: String,
         number: u64,
     },
     /// A commit has a new status. It is no news if it is pending, or if `orc` has set it.
@@ -463,32 +454,6 @@ pub enum Diff<'a> {
         number: u64,
         sha: &'a str,
     },
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Issue {
-    pub number: u64,
-    pub title: String,
-    pub body: String,
-    pub author: String,
-    pub url: String,
-    pub labels: Vec<String>,
-    pub open: bool,
-    /// Only the members of a GitLab project can read such an issue.
-    pub confidential: bool,
-    /// Comments and labels count as changes, too.
-    #[serde(skip)]
-    pub changed_at: Timestamp,
-}
-
-/// The event in which an account added a label to an issue.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Labeling {
-    /// Later events have greater ids.
-    pub id: u64,
-    pub label: String,
-    pub sender: String,
-    pub at: Timestamp,
 }
 
 /// GitLab numbers its issues and merge requests separately.

@@ -144,7 +144,8 @@ fn every_metric_is_documented(metrics: &Exposition) {
         "orc_tls_ends_seconds",
         "orc_integration_failing",
     ];
-    let documented: BTreeSet<(&str, &str)> = rows.filter(|(name, _)| !absent.contains(name)).collect();
+    let documented: BTreeSet<(&str, &str)> =
+        rows.filter(|(name, _)| !absent.contains(name) && !name.starts_with("orc_agent_work_")).collect();
     let metrics: BTreeSet<(&str, &str)> =
         metrics.0.iter().map(|(name, family)| (name.as_str(), family.kind.as_str())).collect();
     assert_eq!(metrics, documented);

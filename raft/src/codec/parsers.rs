@@ -61,7 +61,7 @@ pub fn row(bytes: &[u8]) {
     rows!(orc_domain::Workspace, orc_domain::SchedulerRow, orc_domain::Environment, orc_domain::Grantee);
     rows!(AccessSettings, AccessToken, StoredSecret, Repository, orc_domain::SealedSetting);
     rows!(EventRow, AnswerRow, Manifest, Owner, ForEachItems, DeadTask, Workflow, WorkflowVersion, Schedule);
-    rows!(CommitStatus, DeliveryLog, Intake, orc_domain::Head);
+    rows!(CommitStatus, DeliveryLog, Intake, orc_domain::Head, orc_domain::WorkItem);
     rows!(orc_domain::Account, orc_domain::Cost, orc_domain::MicroUsd, orc_domain::Guess);
     rows!(
         CachedOutput,

@@ -69,6 +69,7 @@ pub struct Changes {
     pub run_costs: Vec<Change<RunId, orc_domain::MicroUsd>>,
     pub guesses: Vec<Change<RunId, orc_domain::Guess>>,
     pub heads: Vec<Change<Text, orc_domain::Head>>,
+    pub work_items: Vec<Change<Text, orc_domain::WorkItem>>,
     pub statuses: Vec<Change<Text, CommitStatus>>,
     pub access_settings: Vec<Change<u64, AccessSettings>>,
     pub tokens: Vec<Change<TokenId, AccessToken>>,
@@ -117,6 +118,7 @@ impl Changes {
             run_costs: state.run_costs.drain(),
             guesses: state.guesses.drain(),
             heads: state.heads.drain(),
+            work_items: state.work_items.drain(),
             statuses: state.statuses.drain(),
             access_settings: state.access_settings.drain(),
             tokens: state.tokens.drain(),
@@ -245,6 +247,7 @@ impl Encoder {
         self.table(disk, &mut batch, keys::RUN_COSTS, &changes.run_costs)?;
         self.table(disk, &mut batch, keys::GUESSES, &changes.guesses)?;
         self.table(disk, &mut batch, keys::HEADS, &changes.heads)?;
+        self.table(disk, &mut batch, keys::WORK_ITEMS, &changes.work_items)?;
         self.table(disk, &mut batch, keys::STATUSES, &changes.statuses)?;
         self.key.clear();
         self.key.extend_from_slice(&keys::META);

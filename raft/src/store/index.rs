@@ -96,6 +96,7 @@ impl Indexed for orc_domain::Cost {}
 impl Indexed for orc_domain::MicroUsd {}
 impl Indexed for orc_domain::Guess {}
 impl Indexed for CommitStatus {}
+impl Indexed for orc_domain::WorkItem {}
 impl Indexed for AccessSettings {}
 impl Indexed for AccessToken {}
 impl Indexed for StoredSecret {}

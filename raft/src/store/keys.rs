@@ -84,6 +84,7 @@ pub const DEBOUNCED: Rows = Rows { live: b'8', archive: b'9', index: None };
 pub const DELIVERIES: Rows = Rows { live: 0x88, archive: 0x89, index: None };
 pub const INTAKES: Rows = Rows { live: 0x8a, archive: 0x8b, index: None };
 pub const HEADS: Rows = Rows { live: 0x8c, archive: 0x8d, index: None };
+pub const WORK_ITEMS: Rows = Rows { live: 0x8e, archive: 0x8f, index: None };
 pub const STATUSES: Rows = Rows { live: 0x9a, archive: 0x9b, index: None };
 pub const ACCOUNTS: Rows = Rows { live: 0xa0, archive: 0xa1, index: None };
 pub const COSTS: Rows = Rows { live: 0xa2, archive: 0xa3, index: None };
@@ -135,6 +136,7 @@ pub const TABLES: &[Rows] = &[
     DELIVERIES,
     INTAKES,
     HEADS,
+    WORK_ITEMS,
     STATUSES,
     ACCOUNTS,
     COSTS,

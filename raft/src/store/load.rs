@@ -114,6 +114,7 @@ impl Pass<'_> {
         self.table(keys::RUN_COSTS, &mut state.run_costs, view.map(|view| &view.run_costs))?;
         self.table(keys::GUESSES, &mut state.guesses, view.map(|view| &view.guesses))?;
         self.table(keys::HEADS, &mut state.heads, None)?;
+        self.table(keys::WORK_ITEMS, &mut state.work_items, None)?;
         self.table(keys::STATUSES, &mut state.statuses, None)?;
         self.table(keys::ARTIFACTS, &mut state.artifacts, None)?;
         self.table(keys::ARTIFACT_HOLDS, &mut state.artifact_holds, None)?;

@@ -356,6 +356,7 @@ impl View {
         state.deliveries.take_fresh(); // read through `inspect`
         state.intakes.take_fresh(); // read through `inspect`
         state.heads.take_fresh(); // read through `inspect`
+        state.work_items.take_fresh(); // read through `inspect`
         state.statuses.take_fresh(); // read through `inspect`
         state.environments.take_fresh(); // read through `inspect`
         state.grantees.take_fresh(); // read through `inspect`

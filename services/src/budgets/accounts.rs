@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use orc_api::to_micro_usd;
-use orc_domain::{BudgetScope, BudgetTerms, Repeat, Role, Run, RunId, StateKey, Task, TaskId};
+use orc_domain::{
+    BudgetScope, BudgetTerms, Repeat, Role, Run, RunId, State, StateKey, Task, TaskId, WorkKey,
+};
 use orc_workflow::definition::Budgets;
 use sha2::{Digest, Sha256};
 
@@ -42,7 +44,20 @@ pub(super) async fn of(cluster: &Cluster, task: &Task) -> Result<Vec<BudgetTerms
             accounts.push(BudgetTerms { period: Some(period), asks, ..account });
         }
     }
+    accounts.extend(of_plan(cluster, root).await?);
     Ok(accounts)
+}
+
+/// The account of the top-level run's `budget.run`.
+pub(crate) async fn of_run(cluster: &Cluster, task: &Task) -> Result<Option<BudgetTerms>, BudgetError> {
+    Ok(of(cluster, task).await?.into_iter().rfind(|terms| terms.scope == BudgetScope::Run))
+}
+
+/// The cost of a plan's task also counts towards the plan's budget.
+async fn of_plan(cluster: &Cluster, root: &Run) -> Result<Option<BudgetTerms>, BudgetError> {
+    let key = root.origin.repository_file().map(WorkKey::of).filter(|key| key.issue().is_some());
+    let Some(key) = key else { return Ok(None) };
+    Ok(cluster.inspect(move |state: &State| state.work_item(&key)?.link.as_ref()?.budget.clone()).await?)
 }
 
 fn terms(scope: BudgetScope, name: &str, key: &str, limit_usd: Option<f64>) -> BudgetTerms {

@@ -13,6 +13,7 @@ use orc_raft::error::ReadError;
 use orc_workflow::definition::{BUDGET_FIELD, BadAmount};
 
 use crate::{CommandError, Proposer, replica::Cluster};
+pub(crate) use accounts::of_run as account_of_run;
 use ledger::Report;
 pub use view::{cost_warning, find, list, task_cost};
 

@@ -16,6 +16,7 @@ pub(super) fn kind(event: &DeliveryEvent) -> &'static str {
         DeliveryEvent::StatusMarked { .. } => "repository.statusOpened",
         DeliveryEvent::LineageAwaited { .. } => "repository.historyAwaited",
         DeliveryEvent::LineageRenewed { .. } => "repository.historyCompared",
+        DeliveryEvent::WorkChanged { .. } => "repository.workChanged",
         DeliveryEvent::QueueLeft { .. } => "repository.queueLeft",
         DeliveryEvent::StatusCheckBegan { .. } => "repository.statusCheckBegan",
         DeliveryEvent::StatusCheckEnded { .. } => "repository.statusCheckEnded",
@@ -52,6 +53,8 @@ pub(super) fn describe(event: &DeliveryEvent) -> EventContent {
         DeliveryEvent::SchedulePaused { repo, schedule }
         | DeliveryEvent::ScheduleResumed { repo, schedule, .. } => of_repository(repo)
             .and(|data| data.text("file", &schedule.path).text("trigger", &schedule.trigger)),
+        DeliveryEvent::WorkChanged { key, .. } => of_repository(&key.repo)
+            .and(|data| data.text("file", &key.file).with("issue", key.issue().map(|id| id.number))),
         DeliveryEvent::BaselineAdded { repo, heads, .. } => {
             of_repository(repo).and(|data| data.with("count", heads.len()))
         }

@@ -12,7 +12,7 @@ use prometheus::{IntGauge, IntGaugeVec, TextEncoder, proto::MetricFamily};
 
 use crate::{
     health::{DiskSpace, Memory, Report, integrations},
-    metrics::{Metrics, factory::MetricFactory},
+    metrics::{Metrics, agent_work, factory::MetricFactory},
     replica::{Census, Cluster},
 };
 
@@ -195,12 +195,13 @@ impl Metrics {
     async fn gather(&self, cluster: &Cluster, node: Readings) -> Vec<MetricFamily> {
         let gauges = &self.gauges;
         let (census, queued) = (cluster.census().await, cluster.queued().await);
-        let pools = cluster.backlog_by_labels().await;
+        let (pools, work) = (cluster.backlog_by_labels().await, agent_work::read(cluster).await);
         let (stored_bytes, progress) = (self.storage.bytes().await, cluster.replica().progress().await);
         self.artifacts.measure(cluster, node.artifact_disk_bytes).await;
         self.databases.measure(cluster).await;
         self.tokens.measure(cluster);
         let _turn = self.scrape.lock().await;
+        self.agent_work.show(&work.unwrap_or_default());
         if let Ok(usage) = cluster.usage() {
             self.databases.count(&usage);
         }

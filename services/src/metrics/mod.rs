@@ -2,6 +2,7 @@
 //! ids, and the number of values per label is limited.
 
 pub mod activity;
+mod agent_work;
 mod artifacts;
 mod collect;
 mod counters;
@@ -34,8 +35,8 @@ use tokio::sync::{Mutex, watch};
 
 pub use crate::metrics::collect::Readings;
 use crate::metrics::{
-    activity::ActivityCounts, collect::Gauges, counters::EventCounters, factory::MetricFactory,
-    label_values::LabelValues, storage::Storage,
+    activity::ActivityCounts, agent_work::AgentWorkMetrics, collect::Gauges, counters::EventCounters,
+    factory::MetricFactory, label_values::LabelValues, storage::Storage,
 };
 
 pub struct Metrics {
@@ -59,6 +60,7 @@ pub struct Metrics {
     integrations_failing: IntGaugeVec,
     integration_names: LabelValues,
     tokens: tokens::TokenMetrics,
+    agent_work: AgentWorkMetrics,
     job_restarts: IntCounterVec,
     start_phases: GaugeVec,
     event_counters: EventCounters,
@@ -112,7 +114,7 @@ impl Metrics {
         );
         let integrations_failing =
             make.gauges("orc_integration_failing", "1 while an integration fails.", &["integration"]);
-        let tokens = tokens::TokenMetrics::new(&make);
+        let (tokens, agent_work) = (tokens::TokenMetrics::new(&make), AgentWorkMetrics::new(&make));
         let job_restarts =
             make.counters("orc_job_restarts_total", "Restarts of a job after a panic.", &["name"]);
         let start_phases =
@@ -142,6 +144,7 @@ impl Metrics {
             integrations_failing,
             integration_names: LabelValues::default(),
             tokens,
+            agent_work,
             job_restarts,
             start_phases,
             event_counters,

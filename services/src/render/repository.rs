@@ -25,6 +25,7 @@ pub fn view(row: &Repository, last: Option<&Delivery>) -> RepoView {
     view.poll_ms = settings.poll.map(|interval| Millis::from(interval).0);
     view.notifies = settings.notifies;
     view.agent_fork = settings.agent_fork.as_ref().map(|fork| fork.path.to_string());
+    view.tracker = settings.linear.as_ref().map(|team| format!("linear:{}", team.key));
     view.share_ci_secrets = settings.shares_secrets_with_agents;
     view.public = settings.has_public_runs;
     view.tags = texts(&settings.trusted_tags);

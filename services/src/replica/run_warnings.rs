@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use orc_api::repo_actions::LAND;
+use orc_api::repo_actions::{LAND, PLAN};
 use orc_domain::{
     ClusterConfig, Definition, DefinitionId, Failure, GitOrigin, Permissions, Repository, Rights, Run,
     StepDef,
@@ -108,14 +108,14 @@ pub(crate) fn missing_grants(
     refused.take(WARNINGS_MAX).collect()
 }
 
-/// Adds the check that a node makes at each call of `repo.land` to that of the rules.
+/// Adds the check that a node makes at each call of `repo.land` or `repo.plan` to that of the rules.
 pub(crate) fn check_grant(
     rights: Rights<'_>,
     step: &StepDef,
     permissions: Option<&Permissions>,
 ) -> Result<(), Failure> {
-    if step.action().is_some_and(|action| &**action == LAND) {
-        rights.check_named_action(LAND)?;
+    if let Some(action) = step.action().filter(|action| [LAND, PLAN].contains(&&***action)) {
+        rights.check_named_action(action)?;
     }
     rights.check_step(step, permissions)
 }

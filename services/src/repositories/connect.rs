@@ -63,7 +63,7 @@ pub fn ssh_advice(url: &str) -> Option<String> {
 }
 
 /// The name has no encoded slash, because some proxies refuse or decode those.
-fn hook_url(base: &str, name: &str) -> String {
+pub(super) fn hook_url(base: &str, name: &str) -> String {
     let path = paths::HOOK.replace("{workflow}", HOOK_OWNER).replace("{hook}", &name.replace('/', "~"));
     format!("{}{path}", base.trim_end_matches('/'))
 }
@@ -150,7 +150,10 @@ impl Repositories {
             RepositorySettings { notifies: credentials.notify_url.is_some(), ..repository.settings.clone() };
         let settings = self.identified(&settings, &credentials).await?;
         let connection = Connection { name: repository.name.clone(), settings, credentials };
-        let repaired = self.set_up(connection, hook_base).await?;
+        let mut repaired = self.set_up(connection, hook_base).await?;
+        if let Some(warning) = self.install_team_hook(&mut repaired, hook_base).await {
+            tracing::warn!(repo = %repository.name, warning, "the repair has left Linear without a hook");
+        }
         if let Some(old) =
             hook_id(&repository.settings).filter(|old| Some(*old) != hook_id(&repaired.settings))
         {
@@ -244,6 +247,7 @@ impl Repositories {
     /// Deletes the hook.
     pub async fn disconnect(&self, repository: &Repository) -> Result<(), RepositoryError> {
         if let Some(id) = hook_id(&repository.settings) {
+            self.remove_team_hook(&repository.settings, &self.credentials(repository)?).await;
             self.hosts()?.remove_hook(&self.confirmed_remote(repository).await?, id).await?;
         }
         Ok(())

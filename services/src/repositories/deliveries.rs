@@ -32,6 +32,22 @@ pub(super) fn generated(via: DeliveryVia, event: GitEvent, reference: Option<Tex
     Delivery { id: new_id(), via, event: Some(event.name().into()), reference, ..Delivery::default() }
 }
 
+/// Asks the leader to read an issue.
+pub(super) fn of_issue(repository: &Repository, number: u64) -> IntakeCommand {
+    let delivery = generated(
+        DeliveryVia::Poll,
+        GitEvent::Issue(number),
+        Some(repository.settings.issue_reference(number)),
+    );
+    IntakeCommand::Receive(Box::new(PendingDelivery::new(delivery, RefChange::Issue(number))))
+}
+
+/// Asks the leader to read the commands of a pull request.
+pub(super) fn of_comments(number: u64) -> IntakeCommand {
+    let delivery = generated(DeliveryVia::Poll, GitEvent::Comment, Some(reference::of_comments(number)));
+    IntakeCommand::Receive(Box::new(PendingDelivery::new(delivery, RefChange::Commented(number))))
+}
+
 pub(super) fn new_id() -> Text {
     Uuid::now_v7().to_string().into()
 }
@@ -62,6 +78,14 @@ impl Repositories {
             Change::Command { .. } if !self.cluster.rules().has(RuleChange::PullRequestsGetReviews) => {
                 Change::Ignored { reason: "commands need newer rules: run `orc cluster upgrade`".to_owned() }
             }
+            Change::Issue { .. } if repository.settings.linear.is_some() => {
+                Change::Ignored { reason: "the repository has its issues in Linear".to_owned() }
+            }
+            Change::IssueOfTeam { team, number }
+                if repository.settings.issue(number).team.as_deref() != Some(&team) =>
+            {
+                Change::Ignored { reason: "the issue belongs to another team".to_owned() }
+            }
             change => change,
         };
         let (reference, sha, change) = match change {
@@ -82,7 +106,9 @@ impl Repositories {
                 (reference::of_pull_request(pull.number), Some(pull.sha), change)
             }
             Change::Closed { number } => (reference::of_pull_request(number), None, RefChange::Removed),
-            Change::Issue { number } => (reference::of_issue(number), None, RefChange::Issue(number)),
+            Change::Issue { number } | Change::IssueOfTeam { number, .. } => {
+                (repository.settings.issue_reference(number), None, RefChange::Issue(number))
+            }
             Change::Status { is_news } => {
                 let lands = repository.settings.grants.names_action(LAND);
                 let command = (is_news && lands).then(|| record_ignored(repository, delivery, OF_STATUS));

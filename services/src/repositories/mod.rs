@@ -13,13 +13,16 @@ mod disk;
 mod host_ci;
 mod inputs;
 pub mod intake;
+mod place;
 mod reference;
 mod restore;
 mod schedules;
 mod statuses;
 mod submodules;
+mod tracker;
 mod verdicts;
 mod views;
+pub mod work;
 mod writers;
 
 use std::sync::{Arc, OnceLock};
@@ -43,6 +46,7 @@ pub use disk::limit_disk;
 pub use restore::RESTORE_KEY;
 pub use statuses::{COMMENTS_KEY, Render, Reporter};
 pub use submodules::host_address;
+pub use tracker::TrackerRequest;
 
 const KINDS: [(HostKind, git_host::HostKind); 4] = [
     (HostKind::Git, git_host::HostKind::Git),
@@ -71,6 +75,8 @@ pub enum RepositoryError {
     Unavailable(#[from] Unavailable),
     #[error(transparent)]
     Read(#[from] ReadError),
+    #[error(transparent)]
+    Unreadable(#[from] orc_domain::Unreadable),
     /// The inputs of a manual run do not fit its file.
     #[error(transparent)]
     Inputs(PlanError),
@@ -126,6 +132,11 @@ fn remote_with(settings: &RepositorySettings, credentials: &RepositoryCredential
             .agent_fork
             .as_ref()
             .map(|fork| git_host::Identity { id: fork.id_on_host, path: fork.path.to_string() }),
+        linear: settings.linear.as_ref().map(|team| git_host::LinearAccess {
+            team: team.key.to_string(),
+            api_url: team.api_url.to_string(),
+            key: credentials.linear_key.clone().unwrap_or_default(),
+        }),
     }
 }
 

@@ -5,7 +5,6 @@ use orc_domain::Text;
 pub(super) const BRANCHES: &str = "refs/heads/";
 pub(super) const TAGS: &str = "refs/tags/";
 pub(super) const PULL_REQUESTS: &str = "refs/pull/";
-const ISSUES: &str = "issues/";
 pub(super) const FAILURES: &str = "failures/";
 const REVIEWS: &str = "reviews/";
 pub(super) const COMMENTS: &str = "comments/";
@@ -20,10 +19,6 @@ pub(super) fn of_pull_request(number: u64) -> Text {
 
 pub(super) fn pull_request_number(reference: &str) -> Option<u64> {
     reference.strip_prefix(PULL_REQUESTS)?.strip_suffix("/head")?.parse().ok()
-}
-
-pub(super) fn of_issue(number: u64) -> Text {
-    format!("{ISSUES}{number}").into()
 }
 
 pub(super) fn of_failure(file: &str) -> Text {

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use orc_internal::git_host::{GitHosts, HostError, Remote};
+use orc_internal::git_host::HostError;
+
+use super::place::Place;
 
 /// Each account costs a call to the host, and any stranger can comment.
 const LOOKUPS_MAX: usize = 50;
@@ -12,16 +14,11 @@ pub(super) struct Writers(BTreeMap<String, bool>);
 
 impl Writers {
     /// Asks the host about the first [`LOOKUPS_MAX`] unknown accounts.
-    pub(super) async fn look_up(
-        &mut self,
-        hosts: &dyn GitHosts,
-        remote: &Remote,
-        logins: Vec<&str>,
-    ) -> Result<(), HostError> {
+    pub(super) async fn look_up(&mut self, place: Place<'_>, logins: Vec<&str>) -> Result<(), HostError> {
         let count_max = self.0.len() + LOOKUPS_MAX;
         for login in logins {
             if self.0.len() < count_max && !self.is_known(login) {
-                self.set(login, hosts.may_write(remote, login).await?);
+                self.set(login, place.may_write(login).await?);
             }
         }
         Ok(())

@@ -15,6 +15,8 @@ pub struct RepositoryCredentials {
     pub app_id: Option<u64>,
     pub hook_secret: String,
     pub notify_url: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub linear_key: Option<String>,
 }
 
 impl RepositoryCredentials {

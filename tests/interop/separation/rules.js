@@ -17,7 +17,7 @@ export const RULES = {
   `),
   // Lists that show a token the items of its repositories.
   filtered: ids(`
-    listApprovals listCaches listRepos listRuns listSecrets
+    getAgentFigures listAgentWork listApprovals listCaches listRepos listRuns listSecrets
   `),
   // They need no role, and say nothing about a repository.
   neutral: ids(`

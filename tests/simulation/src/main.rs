@@ -73,6 +73,9 @@ pub struct Args {
     /// With --git: 8 histories in which `repo.land` merges the pull requests of agents and people
     #[arg(long, requires = "git", conflicts_with = "calm")]
     land: bool,
+    /// With --git: 4 histories with blockers, orders and a plan
+    #[arg(long, requires = "git", conflicts_with_all = ["calm", "land", "cases"])]
+    backlog: bool,
     /// With --git: the scripted cases of repositories
     #[arg(long, requires = "git", conflicts_with_all = ["calm", "land"])]
     cases: bool,

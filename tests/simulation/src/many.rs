@@ -79,6 +79,7 @@ fn options(args: &Args, bug: Option<&str>, faults: &[Kind]) -> Vec<String> {
         (args.git, "--git"),
         (args.calm, "--calm"),
         (args.land, "--land"),
+        (args.backlog, "--backlog"),
         (args.cases, "--cases"),
         (args.breaks, "--breaks"),
     ];

@@ -8,7 +8,7 @@ use crate::{Args, kinds::Kind, many};
 
 /// The bugs of `bugs.patch` and `git.patch` in `tests/mutants`, each with the faults that reveal it soonest. An
 /// empty list means any mix of faults.
-const BUGS: [(&str, &[Kind]); 33] = [
+const BUGS: [(&str, &[Kind]); 36] = [
     // Log entries are written but not synced.
     ("bug_no_fsync", &[Kind::Power, Kind::PowerAll]),
     // A vote is granted before it is synced to disk.
@@ -71,6 +71,12 @@ const BUGS: [(&str, &[Kind]); 33] = [
     ("bug_git_lands_behind_a_namesake", &[]),
     // Each change of a run closes its issue.
     ("bug_git_lands_only_one_change", &[]),
+    // An issue starts once its blocker is closed, with or without a merge.
+    ("bug_git_backlog_starts_early", &[]),
+    // A plan is done once its first task has landed.
+    ("bug_git_backlog_is_done_early", &[]),
+    // An approval also covers the later texts of a task.
+    ("bug_git_backlog_starts_a_changed_task", &[]),
     // A forced run deploys only what its commit has changed.
     ("bug_git_case_rolls_back_a_part", &[]),
     // A push deploys only what its branch has changed, although the environment has another branch.
@@ -99,6 +105,7 @@ pub fn run(args: &Args, seeds: u64) -> Result<()> {
             breaks: bug.starts_with("bug_breaks_"),
             cases: bug.starts_with("bug_git_case_"),
             land: bug.starts_with("bug_git_lands_"),
+            backlog: bug.starts_with("bug_git_backlog_"),
             ..args.clone()
         };
         let (began, mut tried, mut found) = (Instant::now(), 0, None);

@@ -30,7 +30,10 @@ use crate::{
     limits::Scenario,
     nodes::{self, Nodes},
     panics, power,
-    repositories::{self, Host, cases, landings},
+    repositories::{
+        self, Host, cases,
+        landings::{self, backlogs},
+    },
     rules, script, system,
     trace::Trace,
     workflows,
@@ -109,6 +112,7 @@ pub fn run(args: &Args, seed: u64) -> Result<Passed> {
         Args { cases: true, .. } => (steps as u64, cases::COUNT),
         Args { breaks: true, .. } => (steps as u64, 0),
         Args { land: true, .. } => (steps as u64, landings::COUNT),
+        Args { backlog: true, .. } => (steps as u64, backlogs::COUNT),
         Args { git: true, .. } => (steps as u64, repositories::count(args.calm)),
         _ => (check(&folder, member, &interrupted)?, 0),
     };
@@ -200,6 +204,7 @@ fn simulate(folder: &Path, seed: u64, args: &Args) -> Result<Simulated> {
         result.replace(Some(match git_host {
             Some(host) if own.cases => cases::run(shared, host, forked).await,
             Some(host) if own.land => landings::run(shared, host, forked).await,
+            Some(host) if own.backlog => backlogs::run(shared, host, forked).await,
             Some(host) => repositories::run(shared, host, own.calm, forked).await,
             None => script::run(shared, forked).await.map(|()| 0),
         }));
@@ -295,7 +300,8 @@ fn conclude(
 /// Also returns the number of nodes.
 fn network(seed: u64, args: &Args, rng: &mut Rng) -> (turmoil::Sim<'static>, usize) {
     // Histories last for minutes and test the leader's jobs, so they get smaller clusters and longer ticks.
-    let is_large = if args.land { seed.is_multiple_of(2) } else { rng.u32(..4) == 0 && !args.calm };
+    let is_large =
+        if args.land || args.backlog { seed.is_multiple_of(2) } else { rng.u32(..4) == 0 && !args.calm };
     let (count, tick, longest) = match (args.git, is_large) {
         _ if args.breaks => (3, 10, LONGEST * 6),
         (false, is_large) => (if is_large { 5 } else { 3 }, 1, LONGEST),

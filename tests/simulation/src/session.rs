@@ -160,7 +160,7 @@ impl SessionWorker {
         let (mut socket, _) = client_async(request, TcpStream::connect(node).await?).await?;
         let mut actions = vec!["run", "echo", "hold", "break"];
         if self.scripts.is_some() {
-            actions.extend(["agent", orc_api::repo_actions::LAND]);
+            actions.extend(["agent", orc_api::repo_actions::LAND, orc_api::repo_actions::PLAN]);
         }
         let mut hello = json!({
             "type": "hello", "kind": "worker", "slots": 64, "held": self.held(),

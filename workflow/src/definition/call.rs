@@ -269,12 +269,17 @@ pub(super) fn agent(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults<'_
     if agent.get("maxTurns").and_then(super::budget::template_of).is_none() {
         reader.integer(agent, "maxTurns", 1..=10_000);
     }
-    if let Some(schema) = agent.get("outputSchema").filter(|schema| schema.entries().is_none()) {
-        reader.wrong_type(schema, "`outputSchema`", "a JSON Schema, a map");
+    let is_plan = agent.get("outputSchema").and_then(Node::text) == Some("plan");
+    if let Some(schema) = agent.get("outputSchema").filter(|schema| schema.entries().is_none() && !is_plan) {
+        reader.wrong_type(schema, "`outputSchema`", "a JSON Schema, a map, or `plan`");
     }
     let templated = reader.task_templates(agent);
     let mut json = fields_of(agent);
     json.remove("budget");
+    if is_plan {
+        let schema = crate::json::parse_stored(include_str!("plan.schema.json"));
+        json.insert("outputSchema".to_owned(), schema.expect("the file has JSON"));
+    }
     let with_env = merge_env(reader, node, defaults, &mut json);
     task_kind("agent", json, templated || with_env)
 }

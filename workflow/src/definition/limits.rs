@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use orc_api::repo_actions::LAND;
+use orc_api::repo_actions::{LAND, PLAN};
 use orc_domain::{Definition, StepDef, StepKind};
 
 use super::{
@@ -36,8 +36,9 @@ pub(super) fn of_run(reader: &mut Reader<'_>, root: &Node) -> (Duration, bool) {
     (Duration::from_millis(u64::try_from(millis).unwrap_or(u64::MAX)), given.is_some())
 }
 
+/// A plan waits for landings, so it gets their time.
 pub(super) fn is_landing(step: &Node) -> bool {
-    step.get("action").and_then(Node::text) == Some(LAND)
+    matches!(step.get("action").and_then(Node::text), Some(LAND | PLAN))
 }
 
 fn has_landing(node: &Node) -> bool {

@@ -41,6 +41,8 @@ pub struct Triggers {
     pub issue_label: Option<String>,
     /// Whether the label also counts on a confidential issue.
     pub takes_confidential_issues: bool,
+    /// How many issues the file works on at once.
+    pub issue_limit: Option<u32>,
     /// The workflow file whose failure on the default branch starts this one.
     pub failed_file: Option<String>,
     pub review: Option<ChangeTrigger>,

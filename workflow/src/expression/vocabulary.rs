@@ -109,6 +109,8 @@ const ISSUE: Shape = Fields(&[
     ("labels", Free),
     ("open", Boolean),
     ("confidential", Boolean),
+    ("name", Scalar),
+    ("branch", Scalar),
     ("sender", Scalar),
 ]);
 

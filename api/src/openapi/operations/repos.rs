@@ -9,7 +9,7 @@ pub fn repos() -> Area {
         title: "Repositories",
         description: "A [connected repository](/docs/guides/repositories) runs the workflow files of its commits. \
                       In the examples, `$REPO` is its percent-encoded name, such as `acme%2Fshop`.",
-        operations: connections().into_iter().chain(files()).collect(),
+        operations: connections().into_iter().chain(files()).chain(agent_work()).collect(),
     }
 }
 
@@ -84,5 +84,22 @@ fn files() -> Vec<Operation> {
         get(REPO_BADGE, "getRepoBadge", "Get the badge")
             .about("The status is 404 unless the repository has the setting `publicBadge`.")
             .text("image/svg+xml", "The verdict of the default branch."),
+    ]
+}
+
+fn agent_work() -> Vec<Operation> {
+    vec![
+        get(AGENT_WORK, "listAgentWork", "List the work of agents")
+            .about("An item says where an issue stands, who has to act, and what it has cost. It outlasts its runs.")
+            .query::<AgentWorkQuery>()
+            .reads()
+            .fails(&[404, 422])
+            .ok::<Page<AgentWork>>("One page of work, newest first."),
+        get(AGENT_FIGURES, "getAgentFigures", "Get the figures of agents")
+            .about("[The manual](/docs/agents/figures) defines each figure.")
+            .query::<AgentFiguresQuery>()
+            .reads()
+            .fails(&[404])
+            .ok::<AgentFigures>("The totals, and those of each repository, file, model and day."),
     ]
 }

@@ -15,6 +15,7 @@ import { listItems } from './polling.js';
  * @property {Verdict} [verdict] Of the default branch.
  * @property {RepositorySchedule[]} [schedules]
  * @property {string} [agentFork]
+ * @property {string} [tracker] Such as `linear:ENG`. Absent if the git host has the issues.
  * @property {boolean} [shareCiSecrets]
  * @property {string} [badgeUrl]
  * @property {boolean} [public]
@@ -74,6 +75,9 @@ import { listItems } from './polling.js';
  * @property {string} [notify]
  * @property {string[]} [tags]
  * @property {string} [agentFork] The fork that gets the branches of agents, or `auto`.
+ * @property {string} [tracker] The system that has the issues: `host`, or a team in Linear such as `linear:ENG`.
+ * @property {string} [trackerKey] With `tracker`, an API key of Linear that may write.
+ * @property {string} [trackerUrl] With `tracker`, the address of Linear's API, if it is not the usual one.
  * @property {boolean} [shareCiSecrets]
  * @property {boolean} [publicBadge]
  * @property {boolean} [public]
@@ -104,6 +108,59 @@ import { listItems } from './polling.js';
  * @property {string} [commit] The full id of an earlier commit of the ref.
  * @property {Record<string, unknown>} [inputs] For `file`. A string is converted to the declared type.
  */
+
+/**
+ * @typedef {object} AgentWork The work of one workflow file on an issue, a pull request or a commit.
+ * @property {string} repo
+ * @property {string} file
+ * @property {string} kind `issue`, `pullRequest` or `commit`.
+ * @property {string} name Such as `#7` or `ENG-7`.
+ * @property {number} [number]
+ * @property {string} title It may be a stranger's text.
+ * @property {string} [url]
+ * @property {string} phase Such as `blocked`, `working`, `review`, `stuck` or `landed`.
+ * @property {string} reason Explains the phase, and says how to go on.
+ * @property {string} [actor] Who has to act: `reviewer`, `writer` or `approver`.
+ * @property {string} [owner] The account that has asked for the work.
+ * @property {string} [priority]
+ * @property {string} [runId] The newest run, which may be deleted.
+ * @property {{ number: number, url: string, state: string }[]} pullRequests
+ * @property {number} rounds
+ * @property {number} costUsd
+ * @property {boolean} isCostGuessed
+ * @property {number} wasteUsd
+ * @property {string[]} blockers
+ * @property {number} [parent] The issue whose plan has this task.
+ * @property {number[]} tasks
+ * @property {string} activeAt
+ */
+
+/**
+ * @typedef {object} AgentTotals
+ * @property {string} name
+ * @property {number} ended
+ * @property {number} landed
+ * @property {number} [mergeRate] Absent while nothing has ended.
+ * @property {number} merges
+ * @property {number} mergesAtFirstReview
+ * @property {number} costUsd
+ * @property {boolean} isCostGuessed
+ * @property {number} [costPerMergeUsd] Absent without a merge.
+ * @property {number} wasteUsd
+ * @property {number} rounds
+ * @property {Record<string, number>} roundsByCause
+ */
+
+/**
+ * @typedef {object} AgentFigures
+ * @property {AgentTotals} total
+ * @property {AgentTotals[]} byRepo
+ * @property {AgentTotals[]} byFile
+ * @property {AgentTotals[]} byModel
+ * @property {AgentTotals[]} byDay
+ */
+
+/** @typedef {{ repo?: string, since?: number | string }} AgentScope `since` is in ms, or a text. Default: `30d`. */
 
 /** How long a node may wait for the repository's host, in ms. */
 const HOST_WAIT = 120_000;
@@ -196,6 +253,24 @@ export class Repos {
    */
   async deliveries(name, options) {
     return (await this.#transport.call('GET', path`/repos/${name}/deliveries`, options)).items;
+  }
+
+  /**
+   * The work of agents, newest first. `plan` selects an issue of `repo` and the tasks of its plan.
+   * @param {AgentScope & { plan?: number, needsPerson?: boolean } & ReadOptions} [filter]
+   * @returns {AsyncGenerator<AgentWork, void, void>}
+   */
+  agentWork(filter = {}) {
+    return listItems(this.#transport, '/agent-work', filter);
+  }
+
+  /**
+   * The merges, the cost and the waste of agents.
+   * @param {AgentScope & ReadOptions} [options]
+   * @returns {Promise<AgentFigures>}
+   */
+  async agentFigures({ signal, ...query } = {}) {
+    return this.#transport.call('GET', '/agent-work/figures', { signal, query });
   }
 
   /**

@@ -13,6 +13,10 @@ export type Repository = {
     verdict?: Verdict;
     schedules?: RepositorySchedule[];
     agentFork?: string;
+    /**
+     * Such as `linear:ENG`. Absent if the git host has the issues.
+     */
+    tracker?: string;
     shareCiSecrets?: boolean;
     badgeUrl?: string;
     public?: boolean;
@@ -98,6 +102,18 @@ export type RepositorySettings = {
      * The fork that gets the branches of agents, or `auto`.
      */
     agentFork?: string;
+    /**
+     * The system that has the issues: `host`, or a team in Linear such as `linear:ENG`.
+     */
+    tracker?: string;
+    /**
+     * With `tracker`, an API key of Linear that may write.
+     */
+    trackerKey?: string;
+    /**
+     * With `tracker`, the address of Linear's API, if it is not the usual one.
+     */
+    trackerUrl?: string;
     shareCiSecrets?: boolean;
     publicBadge?: boolean;
     public?: boolean;
@@ -161,6 +177,92 @@ export type ManualRun = {
      */
     inputs?: Record<string, unknown>;
 };
+export type AgentWork = {
+    repo: string;
+    file: string;
+    /**
+     * `issue`, `pullRequest` or `commit`.
+     */
+    kind: string;
+    /**
+     * Such as `#7` or `ENG-7`.
+     */
+    name: string;
+    number?: number;
+    /**
+     * It may be a stranger's text.
+     */
+    title: string;
+    url?: string;
+    /**
+     * Such as `blocked`, `working`, `review`, `stuck` or `landed`.
+     */
+    phase: string;
+    /**
+     * Explains the phase, and says how to go on.
+     */
+    reason: string;
+    /**
+     * Who has to act: `reviewer`, `writer` or `approver`.
+     */
+    actor?: string;
+    /**
+     * The account that has asked for the work.
+     */
+    owner?: string;
+    priority?: string;
+    /**
+     * The newest run, which may be deleted.
+     */
+    runId?: string;
+    pullRequests: {
+        number: number;
+        url: string;
+        state: string;
+    }[];
+    rounds: number;
+    costUsd: number;
+    isCostGuessed: boolean;
+    wasteUsd: number;
+    blockers: string[];
+    /**
+     * The issue whose plan has this task.
+     */
+    parent?: number;
+    tasks: number[];
+    activeAt: string;
+};
+export type AgentTotals = {
+    name: string;
+    ended: number;
+    landed: number;
+    /**
+     * Absent while nothing has ended.
+     */
+    mergeRate?: number;
+    merges: number;
+    mergesAtFirstReview: number;
+    costUsd: number;
+    isCostGuessed: boolean;
+    /**
+     * Absent without a merge.
+     */
+    costPerMergeUsd?: number;
+    wasteUsd: number;
+    rounds: number;
+    roundsByCause: Record<string, number>;
+};
+export type AgentFigures = {
+    total: AgentTotals;
+    byRepo: AgentTotals[];
+    byFile: AgentTotals[];
+    byModel: AgentTotals[];
+    byDay: AgentTotals[];
+};
+export type AgentScope = {
+    repo?: string;
+    since?: number | string;
+};
 /** Connected repositories, whose commits run their own workflow files. */
 export declare class Repos {
     #private;
@@ -221,6 +323,21 @@ export declare class Repos {
      * @returns {Promise<Delivery[]>}
      */
     deliveries(name: string, options?: ReadOptions): Promise<Delivery[]>;
+    /**
+     * The work of agents, newest first. `plan` selects an issue of `repo` and the tasks of its plan.
+     * @param {AgentScope & { plan?: number, needsPerson?: boolean } & ReadOptions} [filter]
+     * @returns {AsyncGenerator<AgentWork, void, void>}
+     */
+    agentWork(filter?: AgentScope & {
+        plan?: number;
+        needsPerson?: boolean;
+    } & ReadOptions): AsyncGenerator<AgentWork, void, void>;
+    /**
+     * The merges, the cost and the waste of agents.
+     * @param {AgentScope & ReadOptions} [options]
+     * @returns {Promise<AgentFigures>}
+     */
+    agentFigures({ signal, ...query }?: AgentScope & ReadOptions): Promise<AgentFigures>;
     /**
      * Checks or replaces the token, and creates and tests the hook again.
      * @param {string} name

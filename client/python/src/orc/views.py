@@ -316,6 +316,7 @@ class RepoView(View):
     verdict: Verdict | None
     schedules: list[RepoSchedule]
     badge_url: str | None
+    tracker: str | None = None
 
 
 @dataclass(frozen=True)
@@ -356,6 +357,71 @@ class RepoFile(View):
     error: str | None
 
 
+@dataclass(frozen=True)
+class AgentPullRequest(View):
+    """A pull request of an agent. `state` is `open`, `merged` or `closed`."""
+
+    number: int
+    url: str
+    state: str
+
+
+@dataclass(frozen=True)
+class AgentWork(View):
+    """The work of one workflow file on an issue, a pull request or a commit. `actor` says who has to act."""
+
+    repo: str
+    file: str
+    kind: str
+    name: str
+    number: int | None
+    title: str
+    url: str | None
+    phase: str
+    reason: str
+    actor: str | None
+    owner: str | None
+    run_id: str | None
+    pull_requests: list[AgentPullRequest]
+    rounds: int
+    cost_usd: float
+    is_cost_guessed: bool
+    waste_usd: float
+    blockers: list[str]
+    parent: int | None
+    tasks: list[int]
+    active_at: datetime
+
+
+@dataclass(frozen=True)
+class AgentTotals(View):
+    """The figures of one group of work. A ratio is `None` while its divisor is 0."""
+
+    name: str
+    ended: int
+    landed: int
+    merge_rate: float | None
+    merges: int
+    merges_at_first_review: int
+    cost_usd: float
+    is_cost_guessed: bool
+    cost_per_merge_usd: float | None
+    waste_usd: float
+    rounds: int
+    rounds_by_cause: dict[str, int]
+
+
+@dataclass(frozen=True)
+class AgentFigures(View):
+    """The figures of agents in total, and for each repository, workflow file, model and day."""
+
+    total: AgentTotals
+    by_repo: list[AgentTotals]
+    by_file: list[AgentTotals]
+    by_model: list[AgentTotals]
+    by_day: list[AgentTotals]
+
+
 @cache
 def _readers(view: type[View]) -> list[tuple[str, Callable[[Any], Any]]]:
     """Returns the JSON name of each attribute after `raw`, and the function that converts its value."""
@@ -369,10 +435,10 @@ def _reader(annotation: str) -> Callable[[Any], Any]:
     """The API leaves out empty lists, empty objects and false flags, so the reader fills them in."""
     if annotation.startswith("datetime"):
         return lambda text: text and datetime.fromisoformat(text.replace("Z", "+00:00"))
-    views: tuple[type[View], ...] = (Failure, Delivery, Verdict, RepoView)
+    views: tuple[type[View], ...] = (Failure, Delivery, Verdict, RepoView, AgentTotals)
     if nested := {view.__name__: view for view in views}.get(annotation.removesuffix(" | None")):
         return lambda raw: raw and nested.parse(raw)
-    lists: tuple[type[View], ...] = (StepView, RepoSchedule, RepoCheck)
+    lists: tuple[type[View], ...] = (StepView, RepoSchedule, RepoCheck, AgentPullRequest, AgentTotals)
     if listed := {f"list[{view.__name__}]": view for view in lists}.get(annotation):
         return lambda items: [listed.parse(item) for item in items or ()]
     if annotation.startswith("list"):

@@ -39,7 +39,7 @@ impl Replica {
         }
         drain! {
             runs tasks components snapshots saved messages dead_messages keys versions definitions deliveries intakes
-            accounts costs run_costs guesses heads
+            accounts costs run_costs guesses heads work_items
             foreach_items workflows workflow_versions run_labels debounced schedules workspaces scheduler statuses
             artifacts artifact_holds access_settings tokens secrets outputs dead repositories environments
             sealed_settings grantees

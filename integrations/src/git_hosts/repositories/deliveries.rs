@@ -1,6 +1,6 @@
 //! Translates a delivery into the common terms. The module of its host reads all but the fields of a push.
 
-use orc_internal::git_host::{Change, Delivery, HostKind, PullRequest};
+use orc_internal::git_host::{Change, Delivery, HostKind, PullRequest, Thread};
 use orc_internal::json_text;
 use serde::Deserialize;
 use serde_json::Value;
@@ -15,6 +15,17 @@ use crate::git_hosts::commit::is_sha;
 
 pub(super) fn parse(kind: HostKind, header: &dyn Fn(&str) -> Option<String>, body: &[u8]) -> Delivery {
     let first = |names: &[&str]| names.iter().copied().find_map(header).map(|value| first_line(&value));
+    if let Some(event) = first(&["linear-event"]) {
+        let change = crate::linear::tracker::change(&json_text::parse(body).unwrap_or_default());
+        let change = change.unwrap_or_else(|| ignored("the event names no issue"));
+        return Delivery {
+            id: first(&["linear-delivery"]),
+            event,
+            sender: None,
+            default_branch: None,
+            change,
+        };
+    }
     let event =
         first(&["x-forgejo-event", "x-gitea-event", "x-github-event", "x-gitlab-event"]).unwrap_or_default();
     let id = first(&["x-forgejo-delivery", "x-gitea-delivery", "x-github-delivery", "idempotency-key"]);
@@ -70,13 +81,14 @@ pub(super) fn proposed(request: Option<PullRequest>, head_field: &str) -> Result
     request.map(Change::PullRequest).ok_or_else(|| Malformed(head_field.to_owned()))
 }
 
-/// `number` is `None` for a comment on anything but a pull request.
-pub(super) fn commented(number: Option<u64>, text: &Value) -> Change {
+/// `thread` is `None` unless the comment is new, and on an issue or a pull request.
+pub(super) fn commented(thread: Option<Thread>, text: &Value) -> Change {
     let has_command =
         text.as_str().is_some_and(|text| text.lines().any(|line| line.trim_start().starts_with('/')));
-    match number {
-        Some(number) if has_command => Change::Command { number },
-        _ => ignored("the comment is no new command on a pull request"),
+    match thread.filter(|_| has_command) {
+        Some(Thread::PullRequest(number)) => Change::Command { number },
+        Some(Thread::Issue(number)) => Change::Issue { number },
+        None => ignored("the comment is no new command"),
     }
 }
 
@@ -114,6 +126,7 @@ mod tests {
             Change::PullRequest(request) => if request.is_fork { "fork" } else { "own" }.to_owned(),
             Change::Closed { number } => format!("closed {number}"),
             Change::Issue { number } => format!("issue {number}"),
+            Change::IssueOfTeam { team, number } => format!("issue {team}-{number}"),
             Change::Status { is_news } => format!("status {is_news}"),
             Change::Command { number } => format!("command {number}"),
             Change::Ignored { .. } => "ignored".to_owned(),
@@ -200,15 +213,15 @@ mod tests {
     }
 
     #[test]
-    fn only_a_command_on_a_pull_request_wakes_the_leader() {
+    fn only_a_comment_with_a_command_wakes_the_leader() {
         for (is_of_request, text, expected) in [
             (true, "Look.\r\n /review", "command 7"),
             (true, "> /review", "ignored"),
-            (false, "/review", "ignored"),
+            (false, "/orc stop", "issue 7"),
         ] {
             let body = json!({
                 "action": "created", "comment": {"body": text},
-                "issue": {"number": 7, "pull_request": is_of_request.then(|| json!({}))},
+                "issue": {"number": 7, "iid": 7, "pull_request": is_of_request.then(|| json!({}))},
                 "object_kind": "note", "object_attributes": {"note": text},
                 "merge_request": is_of_request.then(|| json!({"iid": 7})),
             });

@@ -113,6 +113,7 @@ pub(super) fn hook(url: &str, secret: &str) -> Value {
         "pull_request_review",
         "issues_only",
         "issue_label",
+        "issue_comment",
         "status",
     ];
     let config = json!({"url": url, "content_type": "json", "secret": secret});

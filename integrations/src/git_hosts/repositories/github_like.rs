@@ -186,6 +186,7 @@ struct IssueAnswer {
     labels: Option<Vec<Label>>,
     state: String,
     updated_at: Timestamp,
+    r#ref: Option<String>,
 }
 
 /// `None` for a pull request, which these hosts also list as an issue.
@@ -201,6 +202,11 @@ pub(super) fn issue(answer: &Value) -> Result<Option<Issue>, Malformed> {
         open: issue.state != "closed",
         confidential: false,
         changed_at: issue.updated_at,
+        branch: issue
+            .r#ref
+            .filter(|name| !name.is_empty())
+            .map(|name| name.trim_start_matches("refs/heads/").to_owned()),
+        priority: None,
     }))
 }
 
@@ -257,17 +263,16 @@ pub(super) fn change(event: &str, body: &Value) -> Result<Change, Malformed> {
             action => deliveries::no_commit(action),
         },
         "issues" => match field::<String>(body, "action")?.as_str() {
-            "opened" | "labeled" | "label_updated" | "closed" | "deleted" => {
+            "opened" | "labeled" | "unlabeled" | "label_updated" | "label_cleared" | "edited" | "closed"
+            | "reopened" | "deleted" | "transferred" => {
                 Change::Issue { number: field(body, "issue.number")? }
             }
             action => deliveries::no_label(action),
         },
         "issue_comment" => {
-            let is_new = body["action"] == "created" && has(body, "issue.pull_request");
-            deliveries::commented(
-                at(body, "issue.number").as_u64().filter(|_| is_new),
-                at(body, "comment.body"),
-            )
+            let thread = if has(body, "issue.pull_request") { Thread::PullRequest } else { Thread::Issue };
+            let number = at(body, "issue.number").as_u64().filter(|_| body["action"] == "created");
+            deliveries::commented(number.map(thread), at(body, "comment.body"))
         }
         event => deliveries::no_runs(event),
     })

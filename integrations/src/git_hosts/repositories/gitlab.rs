@@ -252,6 +252,8 @@ pub(super) fn issue(answer: &Value) -> Result<Option<Issue>, Malformed> {
         open: issue.state != "closed",
         confidential: issue.confidential,
         changed_at: issue.updated_at,
+        branch: None,
+        priority: None,
     }))
 }
 
@@ -343,7 +345,7 @@ pub(super) fn change(body: &Value) -> Result<Change, Malformed> {
             }
         }
         "issue" => match (action()?.as_str(), has(body, "changes.labels")) {
-            ("open" | "close", _) | (_, true) => Change::Issue { number: number()? },
+            ("open" | "close" | "reopen", _) | (_, true) => Change::Issue { number: number()? },
             (action, false) => deliveries::no_label(action),
         },
         "merge_request" => match (action()?.as_str(), has_commits) {
@@ -357,7 +359,9 @@ pub(super) fn change(body: &Value) -> Result<Change, Malformed> {
             (action, _) => deliveries::no_commit(action),
         },
         "note" => {
-            deliveries::commented(at(body, "merge_request.iid").as_u64(), at(body, "object_attributes.note"))
+            let of_issue = at(body, "issue.iid").as_u64().map(Thread::Issue);
+            let thread = at(body, "merge_request.iid").as_u64().map(Thread::PullRequest).or(of_issue);
+            deliveries::commented(thread, at(body, "object_attributes.note"))
         }
         event => deliveries::no_runs(event),
     })

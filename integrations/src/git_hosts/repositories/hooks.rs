@@ -65,7 +65,7 @@ impl Repository<'_> {
     pub(super) async fn hook_has_comments(&self, id: u64) -> Result<bool, HostError> {
         let is_wanted = |hook: &Value| {
             let mut events = hook["events"].as_array().into_iter().flatten().filter_map(Value::as_str);
-            let is_comment = |event: &str| ["*", "issue_comment", "pull_request_comment"].contains(&event);
+            let is_comment = |event: &str| ["*", "issue_comment"].contains(&event);
             hook["id"] == id && (hook["note_events"] == true || events.any(is_comment))
         };
         let found = self.list(self.url(&["hooks"], &[]), is_wanted).await;

@@ -36,6 +36,7 @@ pub(crate) async fn locate(
             app_id: None,
             is_polling: false,
             agent_fork: None,
+            linear: None,
         }
     };
     match (kind, origin.as_str()) {
@@ -126,6 +127,7 @@ fn plain(address: &str, kind: Option<HostKind>) -> Result<Remote, HostError> {
         app_id: None,
         is_polling: false,
         agent_fork: None,
+        linear: None,
     })
 }
 

@@ -9,6 +9,7 @@ mod checkout;
 mod commands;
 mod contents;
 mod deliveries;
+mod dependencies;
 mod fetch;
 mod gitea;
 mod github;
@@ -16,6 +17,7 @@ mod github_like;
 mod gitlab;
 mod hooks;
 mod identity;
+mod issue_edits;
 mod issues;
 mod jobs;
 mod kept;
@@ -25,6 +27,7 @@ pub(super) mod locate;
 mod merge_rules;
 mod new_review;
 mod pages;
+mod pictures;
 mod plain;
 mod proposals;
 mod pushes;
@@ -34,6 +37,7 @@ mod reviews;
 mod rights;
 mod status_runs;
 mod statuses;
+mod tracker;
 mod trains;
 mod workflows;
 
@@ -48,9 +52,9 @@ use orc_internal::{
     commit_status::{Shown, Status, one_line},
     git_host::{
         Answer, Comment, CommitInfo, CommitStatus, Delivery, Diff, Draft, FailedJob, ForkRules, GitHosts,
-        Heads, Hindrance, HostError, HostKind, Identity, Issue, Labeling, LineComment, Merge, MergeResult,
-        MergeRules, NewReview, Proposal, PullRequest, Push, QueueRequest, QueueState, QueueTests, Remote,
-        Review, Right, SentStatus, StatusPlace, Thread, Transfer, WorkflowRun,
+        Heads, Hindrance, HostError, HostKind, Identity, Issue, LineComment, Merge, MergeResult, MergeRules,
+        NewReview, Proposal, PullRequest, Push, QueueRequest, QueueState, QueueTests, Remote, Review, Right,
+        SentStatus, StatusPlace, Thread, Transfer, WorkflowRun,
     },
 };
 
@@ -60,10 +64,11 @@ use super::{
     conditions::KnownAnswers,
     host::{Api, Holds, is_token},
 };
-use crate::http;
+use crate::{http, linear::tracker::Teams};
 use github::apps;
 pub use kept::RepositoryCopy;
 use pages::Polled;
+pub(crate) use pictures::fetch as fetch_picture;
 use plain::Mirrors;
 use rest::Repository;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -85,6 +90,7 @@ pub struct Hosts {
     issues: Polled<Issue>,
     changed_requests: Polled<u64>,
     known: Arc<KnownAnswers>,
+    teams: Teams,
 }
 
 impl Hosts {
@@ -100,6 +106,7 @@ impl Hosts {
             issues: Polled::default(),
             changed_requests: Polled::default(),
             known: Arc::default(),
+            teams: Teams::default(),
         }
     }
 
@@ -338,32 +345,32 @@ impl GitHosts for Hosts {
         Box::pin(checkout::read(self, remote, sha, request))
     }
 
-    fn issue<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Option<Issue>> {
-        Box::pin(async move { self.hosted(remote).await?.issue(number).await })
-    }
-
-    fn changed_issues<'a>(&'a self, remote: &'a Remote, since: Timestamp) -> Answer<'a, Vec<Issue>> {
-        Box::pin(async move { self.hosted(remote).await?.changed_issues(since, &self.issues).await })
-    }
-
-    fn labelings<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Vec<Labeling>> {
-        Box::pin(async move { self.hosted(remote).await?.labelings(number).await })
-    }
-
-    fn is_edited<'a>(&'a self, remote: &'a Remote, issue: &'a Issue, since: Timestamp) -> Answer<'a, bool> {
-        Box::pin(async move { self.hosted(remote).await?.is_edited(issue, since).await })
-    }
-
     fn comments<'a>(&'a self, remote: &'a Remote, thread: Thread, part: &'a str) -> Answer<'a, Vec<Comment>> {
-        Box::pin(async move { self.hosted(remote).await?.comments(thread, part).await })
+        Box::pin(async move {
+            match (self.team(remote)?, thread) {
+                (Some(team), Thread::Issue(number)) => team.comments(number, part).await,
+                _ => self.hosted(remote).await?.comments(thread, part).await,
+            }
+        })
     }
 
     fn edited_comments<'a>(&'a self, remote: &'a Remote, thread: Thread) -> Answer<'a, BTreeSet<u64>> {
-        Box::pin(async move { self.hosted(remote).await?.edited_comments(thread).await })
+        Box::pin(async move {
+            match (self.team(remote)?, thread) {
+                // Only its author can edit a comment in Linear.
+                (Some(_), Thread::Issue(_)) => Ok(BTreeSet::new()),
+                _ => self.hosted(remote).await?.edited_comments(thread).await,
+            }
+        })
     }
 
     fn add_comment<'a>(&'a self, remote: &'a Remote, thread: Thread, body: &'a str) -> Answer<'a, u64> {
-        Box::pin(async move { self.hosted(remote).await?.add_comment(thread, body).await })
+        Box::pin(async move {
+            match (self.team(remote)?, thread) {
+                (Some(team), Thread::Issue(number)) => team.add_comment(number, body).await,
+                _ => self.hosted(remote).await?.add_comment(thread, body).await,
+            }
+        })
     }
 
     fn edit_comment<'a>(
@@ -373,7 +380,12 @@ impl GitHosts for Hosts {
         id: u64,
         body: &'a str,
     ) -> Answer<'a, ()> {
-        Box::pin(async move { self.hosted(remote).await?.edit_comment(thread, id, body).await })
+        Box::pin(async move {
+            match (self.team(remote)?, thread) {
+                (Some(team), Thread::Issue(number)) => team.edit_comment(number, id, body).await,
+                _ => self.hosted(remote).await?.edit_comment(thread, id, body).await,
+            }
+        })
     }
 
     fn push<'a>(&'a self, remote: &'a Remote, push: Push<'a>) -> Answer<'a, ()> {
@@ -568,14 +580,6 @@ impl GitHosts for Hosts {
 
     fn check_right<'a>(&'a self, remote: &'a Remote, right: Right) -> Answer<'a, ()> {
         Box::pin(async move { self.hosted(remote).await?.check_right(right).await })
-    }
-
-    fn has_label<'a>(&'a self, remote: &'a Remote, name: &'a str) -> Answer<'a, bool> {
-        Box::pin(async move { self.hosted(remote).await?.has_label(name).await })
-    }
-
-    fn create_label<'a>(&'a self, remote: &'a Remote, name: &'a str) -> Answer<'a, ()> {
-        Box::pin(async move { self.hosted(remote).await?.create_label(name).await })
     }
 
     fn author<'a>(&'a self, remote: &'a Remote) -> Answer<'a, Option<String>> {

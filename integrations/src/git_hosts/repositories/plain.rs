@@ -359,6 +359,7 @@ pub(super) mod tests {
                 app_id: None,
                 is_polling: false,
                 agent_fork: None,
+                linear: None,
             },
         )
     }

@@ -302,6 +302,11 @@ fn remedy(waiting: &WaitingFor, action: &str) -> String {
             Some(until) => format!("it goes on by itself at {until}"),
             None => "it goes on by itself".to_owned(),
         },
+        "merge" => "it goes on when the git host allows the merge, which may need a person".to_owned(),
+        "landing" => format!(
+            "a person may have to act: `orc repo agents {}` and the dashboard's page Agents say who, and why",
+            if on.is_empty() { "NAME" } else { on }
+        ),
         "pause" if on.starts_with("run_") => format!("`orc runs resume {on}`"),
         "pause" if !on.is_empty() => format!("`orc task backlog resume {on}`"),
         "pause" => "`orc runs resume` lets it go on".to_owned(),
@@ -345,6 +350,8 @@ mod tests {
         check(waiting("limit", &["maxConcurrentTasks", "task_9"]), "one of task_9 ends");
         check(waiting("pause", &["run_1"]), "orc runs resume run_1");
         check(waiting("pause", &["train"]), "orc task backlog resume train");
+        check(waiting("landing", &["acme/shop"]), "`orc repo agents acme/shop`");
+        check(waiting("merge", &[]), "may need a person");
         check(waiting("signal", &["go"]), "`go`");
         check(waiting("approval", &["ann", "bob"]), "ann or bob decides");
         check(waiting("concurrency", &["run_1", "run_2"]), "one of run_1, run_2 ends");

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use orc_api::WaitingFor;
+use orc_api::{
+    WaitingFor,
+    repo_actions::{LAND, PLAN},
+};
 use orc_domain::{
     BlockProgress, ClusterConfig, Component, Definition, ForEachProgress, Group, Interruption, NoVerdict,
     Reassign, Resource, Run, RunId, RunStatus, Share, StepIx, StepStatus, Task, TaskStatus, Work,
@@ -71,10 +74,10 @@ impl WaitContext {
                 },
             )),
             TaskStatus::Queued => Some(self.of_queued(task)),
+            TaskStatus::Retrying if task.awaits_wake() => Some(of_wake(task)),
             TaskStatus::Retrying => {
                 let until = task.retry_at.map(time);
                 let detail = match task.interruptions.as_ref().and_then(|all| all.latest) {
-                    _ if task.awaits_wake() => "its merge is not allowed yet; its log says why".to_owned(),
                     Some(Interruption::Reported(NoVerdict::Wait(_))) => {
                         "it has asked for a pause, for example because its model is busy".to_owned()
                     }
@@ -292,6 +295,17 @@ impl WaitContext {
             | RunStatus::TimedOut => None,
         }
     }
+}
+
+/// The wait has no `until`: the next attempt only looks again, and may find that a person still has to act.
+fn of_wake(task: &Task) -> WaitingFor {
+    let detail = match &*task.action {
+        LAND => "its change has not landed yet; its log says why",
+        PLAN => "the tasks of its plan have not all landed yet; its log says why",
+        _ => return reason("merge", "its merge is not allowed yet; its log says why"),
+    };
+    let on = task.share.iter().map(|share| share.repo.to_string()).collect();
+    WaitingFor { on, ..reason("landing", detail) }
 }
 
 /// Explains that the cluster does not know whether an attempt has ended.

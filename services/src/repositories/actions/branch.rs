@@ -16,6 +16,7 @@ const CHANGING: [&str; 3] = ["repeat", "steps", "vars"];
 impl Action<'_> {
     pub(super) async fn branch(&self, name: Option<String>) -> Result<String, Failed> {
         let name = name.or(self.own_issue().map(|number| format!("issue-{number}")));
+        let name = name.or(self.git.pr.map(|number| format!("pull-{number}")));
         let name = name.as_deref().unwrap_or("change");
         let is_legal = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
         if !is_legal || !(1..=NAME_BYTES_MAX).contains(&name.len()) {

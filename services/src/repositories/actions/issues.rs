@@ -2,21 +2,25 @@
 
 use std::collections::BTreeMap;
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use orc_domain::NOT_GRANTED;
-use orc_internal::git_host::{HostError, HostKind, Issue, Thread};
+use orc_internal::git_host::{HostError, HostKind, Issue, Picture, Thread};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Action, Failed, marked, marker};
+use super::{Action, Failed, PICTURES, marked, marker};
 
 /// A step's output may have 256 KiB.
 const OUTPUT_BYTES_MAX: usize = 240 * 1024;
 const COMMENTS_MAX: usize = 100;
+const PICTURES_BYTES_MAX: usize = 10 << 20;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Lookup {
     issue: Option<u64>,
+    #[serde(default)]
+    pictures: bool,
 }
 
 #[derive(Deserialize)]
@@ -29,7 +33,7 @@ pub(super) struct NewComment {
 
 impl Action<'_> {
     pub(super) async fn get_issue(&self) -> Result<Value, Failed> {
-        let Lookup { issue } = self.arguments()?;
+        let Lookup { issue, pictures } = self.arguments()?;
         let issue = self.issue(issue).await?;
         let mut all = self.hosts.comments(&self.remote, Thread::Issue(issue.number), "").await?;
         let (mut output, count) = (json!(issue), all.len());
@@ -38,7 +42,7 @@ impl Action<'_> {
         while let Some(comment) = all.pop() {
             let can_write = match writers.get(&comment.author) {
                 Some(known) => *known,
-                None => self.hosts.may_write(&self.remote, &comment.author).await?,
+                None => self.hosts.may_steer(&self.remote, &comment.author).await?,
             };
             let shown = json!({"author": comment.author, "canWrite": can_write, "body": comment.body, "at": comment.at});
             writers.insert(comment.author, can_write);
@@ -50,7 +54,35 @@ impl Action<'_> {
         }
         output["truncated"] = (kept.len() < count).into();
         output["comments"] = kept.into_iter().rev().collect();
+        if pictures {
+            self.add_pictures(&issue, &mut output).await?;
+        }
         Ok(output)
+    }
+
+    /// The run's own issue gives the pictures of the text that a writer has vouched for. Another one gives those of its body.
+    async fn add_pictures(&self, issue: &Issue, output: &mut Value) -> Result<(), Failed> {
+        let vouched = self.issue_text().filter(|_| self.own_issue() == Some(issue.number));
+        let all =
+            self.hosts.pictures(&self.remote, issue.number, vouched.as_ref().unwrap_or(&issue.body)).await?;
+        let (mut files, mut notes, mut room) = (BTreeMap::new(), Vec::new(), PICTURES_BYTES_MAX);
+        for Picture { address, content } in all {
+            let named = content.and_then(|bytes| {
+                Ok((extension_of(&bytes).ok_or("it is no PNG, JPEG, GIF or WebP")?, bytes))
+            });
+            notes.push(match named {
+                Ok((extension, bytes)) if bytes.len() <= room => {
+                    room -= bytes.len();
+                    let name = format!("picture-{}.{extension}", files.len() + 1);
+                    files.insert(name.clone(), STANDARD.encode(bytes));
+                    format!("{address} is the file {name}.")
+                }
+                Ok(_) => format!("{address} is left out, because the pictures have more than 10 MiB."),
+                Err(cause) => format!("{address} is left out, because {cause}."),
+            });
+        }
+        (output[PICTURES], output["pictureNotes"]) = (json!(files), notes.join("\n").into());
+        Ok(())
     }
 
     pub(super) async fn comment(&self) -> Result<Value, Failed> {
@@ -114,5 +146,16 @@ impl Action<'_> {
             number.ok_or_else(|| Failed::invalid("no issue has started this run: write `issue: NUMBER`"))?;
         let found = self.hosts.issue(&self.remote, number).await?;
         Ok(found.ok_or_else(|| HostError::NotFound(format!("{} has no issue #{number}", self.git.repo)))?)
+    }
+}
+
+/// The formats that models can see.
+fn extension_of(bytes: &[u8]) -> Option<&'static str> {
+    match bytes {
+        [0x89, b'P', b'N', b'G', ..] => Some("png"),
+        [0xff, 0xd8, 0xff, ..] => Some("jpg"),
+        [b'G', b'I', b'F', b'8', ..] => Some("gif"),
+        [b'R', b'I', b'F', b'F', _, _, _, _, b'W', b'E', b'B', b'P', ..] => Some("webp"),
+        _ => None,
     }
 }

@@ -6,12 +6,14 @@ mod branch;
 mod issues;
 mod land;
 mod merge;
+mod plan;
 mod pull_request;
 mod readiness;
 mod readiness_view;
 mod review;
 mod target;
 mod texts;
+mod work;
 
 use std::{iter::successors, sync::Arc, time::Duration};
 
@@ -19,7 +21,7 @@ use futures::FutureExt;
 use orc_api::{
     ErrorBody, codes,
     repo_actions::{
-        COMMENT, GET_ISSUE, HOST_UNAVAILABLE, LAND, MERGE, PULL_REQUEST, REVIEW, RepoActionResult,
+        COMMENT, GET_ISSUE, HOST_UNAVAILABLE, LAND, MERGE, PLAN, PULL_REQUEST, REVIEW, RepoActionResult,
     },
 };
 use orc_domain::{
@@ -36,9 +38,12 @@ use crate::{Proposer, render::masks::RunMasks, replica::Cluster, task_logs::Task
 pub(super) use land::{commands::is_left_to_agent, reviewers::is_merge_of_queue};
 pub use pull_request::BuiltCommit;
 pub(super) use review::{has_review, trigger_marker};
+pub(super) use texts::inert;
 
 /// The output of `repo.land` whose files travel beside the output.
 const LOGS: &str = "logs";
+/// The same for `repo.get_issue`.
+const PICTURES: &str = "pictures";
 const HOST_REFUSED: &str = "HOST_REFUSED";
 const UNTRUSTED: &str =
     "only a trusted run may write to the repository: move the step to a run of the default branch";
@@ -110,7 +115,7 @@ impl Repositories {
                 let began_confidential = is_of_confidential_issue(top);
                 let performed = async {
                     let remote = match &*task.action {
-                        LAND => self.polling_remote(&repository).await,
+                        LAND | PLAN => self.polling_remote(&repository).await,
                         _ => self.confirmed_remote(&repository).await,
                     };
                     let remote = remote.map_err(|error| {
@@ -154,6 +159,9 @@ impl Repositories {
         if let Some(logs) = result.output.get_mut(LOGS) {
             result.logs = serde_json::from_value(logs.take()).unwrap_or_default();
         }
+        if let Some(pictures) = result.output.get_mut(PICTURES) {
+            result.pictures = serde_json::from_value(pictures.take()).unwrap_or_default();
+        }
         Ok(result)
     }
 
@@ -169,15 +177,23 @@ impl Repositories {
 
 impl Action<'_> {
     async fn perform(&self, report: WorkerReport) -> Result<Value, Failed> {
+        if self.own_issue().is_some_and(|number| self.settings.issue(number).team != self.git.team) {
+            return Err(Failed::new(
+                NOT_GRANTED,
+                "the repository has another tracker than when this run began: start a new run",
+            ));
+        }
+        // The file of an issue's run is that of the default branch, whichever branch the issue names.
+        let is_vetted = self.git.trust == Trust::Trusted || self.own_issue().is_some();
         match &*self.task.action {
             GET_ISSUE => self.get_issue().await,
-            LAND if self.git.event == GitEvent::Comment || self.git.trust == Trust::Trusted => {
+            PLAN if is_vetted => self.plan().boxed().await,
+            LAND if self.git.event == GitEvent::Comment || is_vetted => {
                 self.unless_renamed(self.land(report).boxed().await).await
             }
             REVIEW => self.review().await,
-            COMMENT if self.git.event.is_review() => self.comment().await,
+            COMMENT if self.git.event.is_review() || is_vetted => self.comment().await,
             _ if self.git.trust != Trust::Trusted => Err(Failed::new(NOT_GRANTED, UNTRUSTED)),
-            COMMENT => self.comment().await,
             PULL_REQUEST => self.unless_renamed(self.pull_request(report.commit).await).await,
             MERGE => self.unless_renamed(self.merge().await).await,
             other => {
@@ -273,6 +289,15 @@ fn unless_lagging(error: HostError) -> Failed {
     }
 }
 
+impl From<RepositoryError> for Failed {
+    fn from(error: RepositoryError) -> Failed {
+        match error {
+            RepositoryError::Host(error) => error.into(),
+            other => land::unreadable(other),
+        }
+    }
+}
+
 impl From<HostError> for Failed {
     fn from(error: HostError) -> Failed {
         // A rejected token may be in the middle of a rotation.
@@ -297,6 +322,7 @@ mod tests {
         assert!(is_read_by::<issues::NewComment>(COMMENT));
         assert!(is_read_by::<pull_request::Arguments>(PULL_REQUEST));
         assert!(is_read_by::<land::Arguments>(LAND));
+        assert!(is_read_by::<plan::Arguments>(PLAN));
         assert!(is_read_by::<review::Arguments>(REVIEW));
         assert!(is_read_by::<merge::Arguments>(MERGE));
         let (_, method) = BuiltIn::named(MERGE).unwrap().arguments[1];

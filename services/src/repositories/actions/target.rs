@@ -1,12 +1,12 @@
-//! The default branch, which is the target of a run's changes. A host can rename it between any two reads of a call.
+//! The target of a run's changes, which is usually the default branch. A host can rename that between any two reads.
 
 use std::time::Duration;
 
 use orc_api::{
     codes,
-    repo_actions::{HOST_UNAVAILABLE, LAND},
+    repo_actions::{HOST_UNAVAILABLE, LAND, PLAN},
 };
-use orc_domain::NOT_GRANTED;
+use orc_domain::{GitEvent, NOT_GRANTED, Trust};
 use orc_internal::git_host::Heads;
 use serde_json::Value;
 use tokio::time::sleep;
@@ -20,7 +20,24 @@ impl Action<'_> {
     /// The branch of a trusted run was the default branch, which may have another name by now.
     pub(super) fn target(&self) -> Result<&str, Failed> {
         let message = "the run of a tag has no branch to change: use a run of the default branch";
-        self.git.branch.as_ref().map(|_| self.default_branch).ok_or_else(|| Failed::new(NOT_GRANTED, message))
+        let named = self.git.branch.as_deref().ok_or_else(|| Failed::new(NOT_GRANTED, message))?;
+        Ok(if self.own_issue().is_some() && self.git.trust == Trust::Branch {
+            named
+        } else {
+            self.default_branch
+        })
+    }
+
+    /// The change of a command goes to the branch of the commanded pull request.
+    pub(super) async fn target_of_change(&self) -> Result<String, Failed> {
+        let Some(number) = self.git.pr.filter(|_| self.git.event == GitEvent::Comment) else {
+            return self.target().map(str::to_owned);
+        };
+        let request = self.hosts.proposal(&self.remote, number).await?.request;
+        if request.is_fork {
+            return Err(Failed::new(NOT_GRANTED, "an agent cannot change the branch of a fork"));
+        }
+        Ok(request.branch)
     }
 
     /// A merged pull request keeps the name that its target had.
@@ -52,20 +69,30 @@ impl Action<'_> {
     /// before or after the branch.
     pub(super) async fn await_retarget(&self, number: u64) -> Result<(), Failed> {
         sleep(HOST_LAG).await;
-        if self.hosts.proposal(&self.remote, number).await?.request.base == self.default_branch {
+        if self.hosts.proposal(&self.remote, number).await?.request.base == self.target_of_change().await? {
             return Err(self.postponed(&format!("the target of #{number} has just changed")));
         }
         Ok(())
     }
 
     pub(super) async fn wrong_target(&self, number: u64) -> Failed {
-        let target = self.default_branch;
-        let message = format!("#{number} does not target {target}: set that target, and retry the run");
+        let target = self.target_of_change().await.unwrap_or_else(|_| self.default_branch.to_owned());
+        let other = if self.own_issue().is_some() {
+            ". For another target, add a line `Branch: NAME` to the issue first"
+        } else {
+            ""
+        };
+        let message =
+            format!("#{number} does not target {target}: set that target, and retry the run{other}");
         self.await_retarget(number).await.err().unwrap_or_else(|| Failed::new("BASE_MOVED", message))
     }
 
     /// The worker repeats a call with this error.
     fn postponed(&self, message: &str) -> Failed {
-        if &*self.task.action == LAND { self.paused(message) } else { Failed::new(HOST_UNAVAILABLE, message) }
+        if [LAND, PLAN].contains(&&*self.task.action) {
+            self.paused(message)
+        } else {
+            Failed::new(HOST_UNAVAILABLE, message)
+        }
     }
 }

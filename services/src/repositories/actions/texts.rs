@@ -16,7 +16,7 @@ pub(super) fn hide_masks(masks: &RunMasks, arguments: &mut Map<String, Value>) {
     for (name, value) in arguments {
         match (name.as_str(), value) {
             ("title" | "body" | "summary" | "path", Value::String(text)) => masks.hide_in_texts([text]),
-            ("comments", Value::Array(comments)) => {
+            ("comments" | "tasks", Value::Array(comments)) => {
                 for comment in comments.iter_mut().filter_map(Value::as_object_mut) {
                     hide_masks(masks, comment);
                 }
@@ -32,7 +32,7 @@ pub(super) fn defused(text: &str) -> String {
 }
 
 /// The result also closes no issue, and has no mention outside backticks. People copy the code between those.
-pub(super) fn inert(text: &str) -> String {
+pub(in crate::repositories) fn inert(text: &str) -> String {
     let text = defused(text.trim());
     let (mut result, mut rest, mut is_code) = (String::new(), text.as_str(), false);
     for piece in text.split_inclusive(|letter: char| !letter.is_ascii_alphanumeric()) {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use orc_api::repo_actions::{LAND, PULL_REQUEST};
+use orc_api::repo_actions::{LAND, PLAN, PULL_REQUEST};
 use orc_domain::{Definition, GitEvent, GitOrigin, Repository, Rights, StepDef, StepKind, Text, Trust};
 use orc_internal::{git_host::MergeMethod, json_text};
 use orc_workflow::definition::{Compiler, repository::Git};
@@ -61,7 +61,9 @@ impl Files {
     }
 
     pub(super) fn reads_comments(&self) -> bool {
-        self.lands() || valid(&self.all).any(|(.., event)| event == GitEvent::Comment)
+        self.lands()
+            || self.actions.contains(PLAN)
+            || valid(&self.all).any(|(.., event)| event == GitEvent::Comment)
     }
 
     /// The labels of the `issue` triggers.
@@ -72,6 +74,7 @@ impl Files {
     pub(super) fn check(&self, repository: &Repository, findings: &mut Findings) {
         self.check_contents(repository, findings);
         self.check_grants(repository, findings);
+        self.check_plans(findings);
         for file in &self.tests {
             check_test(file, repository, findings);
         }
@@ -95,6 +98,35 @@ impl Files {
         }
         let paths: Vec<&str> = self.all.iter().map(|file| &*file.path).collect();
         findings.pass("files", format!("{branch} has {}", paths.join(", ")));
+    }
+
+    /// The step finds a wrong label only after its planner is paid.
+    fn check_plans(&self, findings: &mut Findings) {
+        for (path, definition, _) in valid(&self.all) {
+            for step in definition.all_steps() {
+                let StepKind::Task { action, config, .. } = &step.kind else { continue };
+                let with = json_text::parse_stored::<Value>(config.as_str()).unwrap_or_default();
+                let Some(label) =
+                    with["label"].as_str().filter(|label| &**action == PLAN && !label.contains("${{"))
+                else {
+                    continue;
+                };
+                let files = self.all.iter().filter_map(|file| file.compiled.as_ref().ok());
+                let takers = files.filter(|file| {
+                    file.triggers.issue_label.as_deref() == Some(label) && file.definition.has_action(LAND)
+                });
+                if takers.count() != 1 {
+                    let message = format!(
+                        "{path} gives its tasks the label `{label}`, which must start exactly one file with `{LAND}`"
+                    );
+                    findings.fail(
+                        "files",
+                        message,
+                        "run `orc init --agent` in a clone, or correct the label",
+                    );
+                }
+            }
+        }
     }
 
     fn check_grants(&self, repository: &Repository, findings: &mut Findings) {

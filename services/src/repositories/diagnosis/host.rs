@@ -86,17 +86,47 @@ impl Host<'_> {
         }
     }
 
+    pub(super) async fn check_tracker(&self, repository: &Repository, findings: &mut Findings) {
+        let Some(team) = &repository.settings.linear else { return };
+        let again = format!("orc repo set {} --tracker linear:{}", repository.name, team.key);
+        match self.hosts.check_team(self.remote).await {
+            Ok((account, review)) => {
+                if review.is_none() {
+                    let message = format!(
+                        "the team {} has no state for reviews, so its issues stay in progress until their merge",
+                        team.key
+                    );
+                    findings.warn("tracker", message, "add a started state with `Review` in its name");
+                }
+                if team.hook_id.is_none() && repository.settings.poll.is_none() {
+                    let fix = format!(
+                        "with the key of an administrator: {again}. Or poll: orc repo set {} --poll 10s",
+                        repository.name
+                    );
+                    findings.warn(
+                        "tracker",
+                        "Linear has no hook, so labels and commands take effect minutes late",
+                        fix,
+                    );
+                }
+                findings.pass("tracker", format!("orc acts as {account} in the team {} of Linear", team.key));
+            }
+            Err(error) => findings.fail("tracker", error.to_string(), again),
+        }
+    }
+
     pub(super) async fn check_labels(&self, creates: bool, findings: &mut Findings) {
         let labels: Vec<String> = self.files.labels().into_iter().take(LABELS_MAX).collect();
         if labels.is_empty() || self.remote.kind == HostKind::Git {
             return;
         }
+        let tracker = if self.remote.linear.is_some() { "Linear" } else { "the host" };
         for label in &labels {
             let result = match self.hosts.has_label(self.remote, label).await {
                 Ok(false) if creates => self.hosts.create_label(self.remote, label).await,
                 Ok(false) => {
                     let fix = format!("orc repo check {} --create-labels", findings.repo);
-                    findings.fail("label", format!("the host has no label `{label}`"), fix);
+                    findings.fail("label", format!("{tracker} has no label `{label}`"), fix);
                     continue;
                 }
                 found => found.map(drop),
@@ -105,7 +135,7 @@ impl Host<'_> {
                 findings.refused("label", &error);
             }
         }
-        findings.pass("label", format!("the host has the label `{}`", labels.join("`, `")));
+        findings.pass("label", format!("{tracker} has the label `{}`", labels.join("`, `")));
     }
 
     async fn check_hook_events(&self, repository: &Repository, findings: &mut Findings) {

@@ -79,6 +79,7 @@ impl Repositories {
         host.check_rules(findings).await;
         host.check_formalities(&sha, findings).await;
         host.check_secrets(&repository.settings, &sha, findings).await;
+        host.check_tracker(repository, findings).await;
         host.check_labels(creates_labels, findings).await;
         self.check_hook(repository, &host, findings).await;
 

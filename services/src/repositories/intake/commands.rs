@@ -3,9 +3,8 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use orc_domain::{
-    DeliveryVia, GitEvent, Head, HeadChange, HostKind, IntakeCommand, PendingDelivery, RefChange, State, Text,
-};
+use orc_api::repo_actions::LAND;
+use orc_domain::{GitEvent, Head, HeadChange, HostKind, PendingDelivery, RefChange, State, Text};
 use orc_internal::git_host::{Comment, HostError, PullRequest, Thread};
 use serde_json::json;
 
@@ -21,9 +20,10 @@ use crate::repositories::{
     RepositoryError,
     actions::is_left_to_agent,
     comment_text::{COMMAND, COMMIT_DIGITS_MIN, is_written_by_orc, prose_lines},
-    deliveries::generated,
+    deliveries,
     host_ci::HostCi,
     is_of_agent, login_of, reference,
+    work::takes_commands,
 };
 
 /// Covers the host's clock, and the minute in which GitLab does not date a merge request again.
@@ -34,6 +34,8 @@ const EXPIRED_MAX: usize = 20;
 /// Git and the hosts show at least this many digits of a commit. They can rule a head out, but cannot confirm it.
 const SHOWN_DIGITS_MIN: usize = 7;
 const PUSHED: &str = "the pull request may have got a commit after the command";
+const OF_FORK: &str =
+    "an agent cannot change the branch of a fork: push its commits to a branch of this repository";
 const EDITED: &str = "the comment with the command is edited";
 
 /// A comment with a command, and its result.
@@ -52,6 +54,8 @@ enum Verdict {
     /// The writer must confirm the command. Has the cause, and the words of the command.
     Doubt(&'static str, String),
     Ignore(&'static str),
+    /// The writer gets the cause.
+    Refuse(&'static str),
 }
 
 /// The first command of a comment, and the files that the comment starts.
@@ -76,7 +80,7 @@ impl Turn<'_> {
             self.deliver_command(number, None).await?;
         }
         let Some(sha) = self.default_sha.clone() else { return Ok(()) };
-        if self.pace.interests.commands.is_empty()
+        if self.pace.interests.commands.is_empty() && !takes_commands(&self.repository.settings)
             || self.repository.settings.host == HostKind::Git
             || !self.hosts.may_poll(&self.remote).await?
         {
@@ -88,8 +92,11 @@ impl Turn<'_> {
         // The request keeps its address while nothing changes, so that the host can answer it for free.
         let moves_on = !changed.is_empty() || now.since(read_at) > SAME_REQUEST_FOR;
         for number in changed {
-            let files = self.workflow_files(&sha).await?;
-            if !self.new_calls(number, &files).await?.is_empty() {
+            let files = match self.pace.interests.commands.is_empty() {
+                true => Arc::default(),
+                false => self.workflow_files(&sha).await?,
+            };
+            if !self.new_calls(number, &files).await?.is_empty() || self.has_unheard_order(number).await? {
                 self.deliver_command(number, None).await?;
             }
         }
@@ -103,8 +110,7 @@ impl Turn<'_> {
         if self.intake.pending.iter().any(|other| other.change == change && Some(&other.delivery.id) != own) {
             return Ok(());
         }
-        let delivery = generated(DeliveryVia::Poll, GitEvent::Comment, Some(reference::of_comments(number)));
-        self.send(IntakeCommand::Receive(Box::new(PendingDelivery::new(delivery, change)))).await
+        self.send(deliveries::of_comments(number)).await
     }
 
     /// The comments with a command that no delivery has handled, oldest first. Strangers' are included.
@@ -133,8 +139,16 @@ impl Turn<'_> {
             .collect())
     }
 
-    pub(super) async fn resolve_command(&mut self, number: u64) -> Result<Resolved, RepositoryError> {
+    pub(super) async fn resolve_command(
+        &mut self,
+        pending: &PendingDelivery,
+        number: u64,
+    ) -> Result<Resolved, RepositoryError> {
         let files = self.default_files().await?;
+        if !Box::pin(self.steer_by_pull(number, &files)).await? {
+            return Ok(Resolved::Waits);
+        }
+        Box::pin(self.resume_by_pull(pending, number)).await?;
         let mut calls = self.new_calls(number, &files).await?;
         if calls.is_empty() {
             let head = self.head(&reference::of_comments(number)).await?;
@@ -192,6 +206,15 @@ impl Turn<'_> {
                 return Ok(Verdict::Ignore("the landing of this pull request answers `/orc`"));
             }
         }
+        let mut called = files
+            .iter()
+            .filter(|file| call.paths.contains(&file.path))
+            .filter_map(|file| file.compiled.as_ref().ok());
+        if request.is_fork
+            && called.any(|file| file.definition.has_action("agent") && file.definition.has_action(LAND))
+        {
+            return Ok(Verdict::Refuse(OF_FORK));
+        }
         if self.service.precedes_restore(comment.at) {
             return Ok(Verdict::Doubt(RESTORED, call.command));
         }
@@ -236,6 +259,11 @@ impl Turn<'_> {
                 self.reply(Thread::PullRequest(number), comment.id, &text).await?;
                 Some(cause.into())
             }
+            Verdict::Refuse(cause) => {
+                let text = format!("@{} Nothing has started, because {cause}.", comment.author);
+                self.reply(Thread::PullRequest(number), comment.id, &text).await?;
+                Some(cause.into())
+            }
             Verdict::Ignore(reason) => Some(reason.into()),
         };
         if has_more {
@@ -248,8 +276,11 @@ impl Turn<'_> {
     pub(super) async fn reply(&self, thread: Thread, id: u64, text: &str) -> Result<(), HostError> {
         let marker = format!("<!-- orc:doubt {id} -->");
         let text = format!("{text}\n\n{marker}");
-        if !self.hosts.comments(&self.remote, thread, &marker).await?.is_empty() {
-            return Ok(());
+        match self.hosts.comments(&self.polling(), thread, &marker).await {
+            Ok(earlier) if earlier.is_empty() => {}
+            // The thread has too many comments.
+            Ok(_) | Err(HostError::Invalid(_)) => return Ok(()),
+            Err(error) => return Err(error),
         }
         match self.hosts.add_comment(&self.remote, thread, &text).await {
             // A locked discussion must not hold up the later commands. The delivery has the reason, too.
@@ -257,6 +288,10 @@ impl Turn<'_> {
             added => added.map(drop),
         }
     }
+}
+
+pub(super) fn starts_file(body: &str, files: &[WorkflowFile]) -> bool {
+    call_in(body, files).is_some()
 }
 
 /// The id and the time of the last handled command.

@@ -1,28 +1,110 @@
 //! Builds `trigger.issue.text`, a prompt that has no comment of a stranger.
 
+use orc_domain::{BlockerState, WorkItem, WorkOutcome};
 use orc_internal::git_host::{Comment, GitHosts, HostError, Issue, Remote, Thread};
 
-use crate::repositories::{comment_text::is_written_by_orc, writers::Writers};
+use crate::{
+    replica::Cluster,
+    repositories::{
+        RepositoryError,
+        comment_text::{cut, is_written_by_orc},
+        place::Place,
+        restore::or_empty,
+        work::{self, orders::Order},
+        writers::Writers,
+    },
+};
 
+/// The limit for the answers of all blockers together.
+const ANSWERS_BYTES_MAX: usize = 16 * 1024;
 /// The limit for all comments together.
 const COMMENTS_BYTES_MAX: usize = 32 * 1024;
+const ANSWERS_MAX: usize = 10;
+/// No account has a space in its name.
+const AGENT: &str = "You, in an earlier run,";
 const LEFT_OUT: &str = "[earlier comments are left out]";
 const UNREADABLE: &str = "[the comments cannot be read]";
 
-/// The title, the body, and the newest comments of users with write access.
-pub(super) async fn read(hosts: &dyn GitHosts, remote: &Remote, issue: &Issue) -> Result<String, HostError> {
-    let mut comments = match hosts.comments(remote, Thread::Issue(issue.number), "").await {
+/// Adds what the agent must know of the issue's plan and blockers.
+pub(super) async fn for_work(
+    cluster: &Cluster,
+    hosts: &dyn GitHosts,
+    remote: &Remote,
+    issue: &Issue,
+    item: &WorkItem,
+) -> Result<String, RepositoryError> {
+    let mut parts = vec![read(hosts, remote, issue, item.outcome() == Some(WorkOutcome::Unchanged)).await?];
+    if let Some(link) = &item.link
+        && let Some(plan) = work::item(cluster, link.parent.clone()).await?.and_then(|parent| parent.plan)
+    {
+        parts.push(format!(
+            "The task above is one part of this requirement. Other tasks cover the rest.\n\n{}",
+            plan.requirement
+        ));
+    }
+    if let Some(plan) = &item.plan {
+        parts.push(work::plan_text::describe(cluster, hosts, remote, &item.key, plan).await?);
+    }
+    let (team, mut answers) = (item.key.issue().and_then(|id| id.team.clone()), Vec::new());
+    for blocker in
+        item.ticket.blockers.iter().filter(|blocker| matches!(blocker.state, BlockerState::Landed(_)))
+    {
+        let Some(number) = blocker.number else { continue };
+        let id = orc_domain::IssueId { team: team.clone(), number };
+        let others = work::items_of_issue(cluster, item.key.repo.clone(), id).await?;
+        for pull in others.iter().flat_map(|other| &other.pulls).filter(|pull| pull.merged_as.is_some()) {
+            let body = or_empty(hosts.proposal(remote, pull.number).await.map(|proposal| proposal.body))?;
+            answers.push(format!(
+                "{} is merged already. Its pull request says:\n{}",
+                blocker.name,
+                without_markers(&body)
+            ));
+        }
+    }
+    parts.extend(answers.iter().map(|answer| cut(answer, ANSWERS_BYTES_MAX / answers.len())));
+    Ok(parts.join("\n\n"))
+}
+
+/// The title, the body, and the newest comments of users with write access. With `has_answers`, the earlier answers of
+/// agents are among them, because the last comment replies to one.
+pub(super) async fn read(
+    hosts: &dyn GitHosts,
+    remote: &Remote,
+    issue: &Issue,
+    has_answers: bool,
+) -> Result<String, HostError> {
+    let place = Place { hosts, remote, thread: Thread::Issue(issue.number) };
+    let mut comments = match hosts.comments(remote, place.thread, "").await {
         // A stranger must not be able to prevent a run with a flood of comments.
         Err(HostError::Invalid(_) | HostError::NotFound(_) | HostError::Permission(_)) => {
             return Ok(join(issue, &[UNREADABLE.to_owned()]));
         }
         comments => comments?,
     };
-    comments.retain(is_of_person);
     let mut writers = Writers::default();
+    let is_answer = |comment: &&mut Comment| {
+        has_answers && comment.body.lines().any(|line| line.starts_with("<!-- orc "))
+    };
+    for answer in comments.iter_mut().rev().filter(is_answer).take(ANSWERS_MAX) {
+        if place.is_insider(&answer.author).await? {
+            (answer.author, answer.body) = (AGENT.to_owned(), without_markers(&answer.body).to_owned());
+            writers.set(AGENT, true);
+        }
+    }
+    comments.retain(|comment| is_of_person(comment) && !is_mere_order(comment));
     let authors = comments.iter().rev().map(|comment| comment.author.as_str()).collect();
-    writers.look_up(hosts, remote, authors).await?;
+    writers.look_up(place, authors).await?;
     Ok(join(issue, &paragraphs(&comments, &writers)))
+}
+
+fn without_markers(body: &str) -> &str {
+    body.split("\n<!-- orc").next().unwrap_or_default().trim()
+}
+
+/// An agent could take `/orc stop` for its own instruction.
+fn is_mere_order(comment: &Comment) -> bool {
+    comment.body.split_whitespace().count() == 2
+        && Order::of_comment(comment).is_some_and(|order| order != Order::Advice)
 }
 
 /// A deleted account has no name.

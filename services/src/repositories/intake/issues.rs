@@ -1,25 +1,33 @@
 //! The trigger `issue`. A delivery only names the issue. The host's history says who added which label, so a
-//! lost, late or repeated delivery has the same result.
+//! lost, late or repeated delivery has the same result. A file with an agent starts through its ticket (`steering`).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
-use orc_domain::{
-    DeliveryVia, GitEvent, HeadChange, HostKind, IntakeCommand, PendingDelivery, RefChange, Text,
-};
-use orc_internal::git_host::{Issue, Labeling, Thread};
-use serde_json::json;
+use orc_domain::{GitEvent, HeadChange, HostKind, PendingDelivery, Text, Ticket};
+use orc_internal::git_host::{HostError, Issue, Labeling, Thread};
+use serde_json::Value;
 
 use super::{
+    files::WorkflowFile,
     issue_text,
     reactions::{Reaction, triggers_of},
     resolve::{RESTORED, Resolved},
+    steering::{Depth, SteeredFile, TRACKER_LAG, Visit},
     turn::Turn,
 };
-use crate::repositories::{RepositoryError, deliveries::generated, reference, restore::or_empty};
+use crate::repositories::{
+    RepositoryError,
+    place::Place,
+    restore::or_empty,
+    work::{issue_facts, standing, steering::SAME_DATE_FOR},
+};
 
+/// A shorter `poll` would use up the requests that Linear allows a key in an hour.
+const LINEAR_PAUSE_MIN: Duration = Duration::from_secs(3);
 /// An older label starts nothing, so a new trigger does not start a run for each issue of a backlog.
 const LABEL_AGE_MS_MAX: u64 = 48 * 3_600_000;
 /// How far the host's clock may be behind.
@@ -31,64 +39,163 @@ const CONFIDENTIAL: &str =
 const CLOSED: &str = "the issue is closed";
 const UNWANTED: &str = "no valid file of the default branch has the trigger `issue`";
 
+/// An issue that the tracker cannot serve must not hide the later ones of a poll.
+fn skip(issue: &Issue, error: RepositoryError) -> Result<bool, RepositoryError> {
+    let RepositoryError::Host(HostError::Invalid(_) | HostError::NotFound(_)) = error else {
+        return Err(error);
+    };
+    tracing::warn!(issue = issue.number, %error, "an issue cannot be examined");
+    Ok(true)
+}
+
 impl Turn<'_> {
     pub(super) async fn resolve_issue(
         &mut self,
         pending: &PendingDelivery,
         number: u64,
     ) -> Result<Resolved, RepositoryError> {
+        let name = self.repository.settings.issue_reference(number);
+        if pending.delivery.reference.as_ref() != Some(&name) {
+            return Ok(Resolved::Ignored("the repository has another tracker now"));
+        }
         let Some(sha) = self.newest_sha().await? else { return Ok(Resolved::Ignored(UNWANTED)) };
         let files = self.workflow_files(&sha).await?;
         let labels: BTreeSet<String> =
             triggers_of(&files).filter_map(|(_, of)| of.issue_label.clone()).collect();
-        if labels.is_empty() && self.head(&reference::of_issue(number)).await?.is_none() {
+        let before = self.items_of(number).await?;
+        if labels.is_empty() && before.is_empty() && self.head(&name).await?.is_none() {
             return Ok(Resolved::Ignored(UNWANTED));
         }
-        let issue = match self.hosts.issue(&self.remote, number).await? {
-            Some(issue) if issue.open => issue,
-            Some(_) => return Ok(Resolved::Removed(CLOSED)),
-            None => return Ok(self.missing(pending, CLOSED).await?),
+        let issue = self.hosts.issue(&self.polling(), number).await?;
+        let gone = match &issue {
+            Some(issue) => (!issue.open).then_some(Resolved::Removed(CLOSED)),
+            None => Some(self.missing(pending, CLOSED).await?),
         };
-        let added = self.new_labelings(&issue, &labels).await?;
-        let Some(last) = added.iter().max_by_key(|labeling| labeling.id) else {
-            return Ok(Resolved::Ignored(
-                "the issue has no new label of a trigger from a user with write access",
-            ));
+        let open = issue.as_ref().filter(|issue| issue.open);
+        let new = match open {
+            Some(issue) => self.new_labelings(issue, &labels).await?,
+            None => Vec::new(),
         };
-        let mark = Some(Text::from(last.id.to_string()));
         let (doubtful, added): (Vec<&Labeling>, Vec<&Labeling>) =
-            added.iter().partition(|labeling| self.service.precedes_restore(labeling.at));
+            new.iter().partition(|labeling| self.service.precedes_restore(labeling.at));
         for labeling in doubtful {
             self.ask_for_label(number, labeling).await?;
         }
+        let steered = if self.steers() {
+            SteeredFile::all_of(&files, &self.repository.settings)
+        } else {
+            Arc::default()
+        };
+        if self.steers() && !matches!(gone, Some(Resolved::Waits)) {
+            let is_patient = self.service.cluster.now().since(pending.delivery.received_at) < TRACKER_LAG;
+            let visit = Visit {
+                number,
+                issue: issue.as_ref(),
+                files: &steered,
+                added: &added,
+                depth: Depth::All,
+                is_patient,
+            };
+            if !Box::pin(self.steer_and_start(pending, &visit, &files, &before)).await? {
+                return Ok(Resolved::Waits);
+            }
+        }
+        let (None, Some(issue)) = (&gone, open) else { return Ok(gone.unwrap_or(Resolved::Removed(CLOSED))) };
+        let Some(last) = new.iter().max_by_key(|labeling| labeling.id) else {
+            return self.explain_issue(pending, number, HeadChange::Keep).await;
+        };
+        let mark = Some(Text::from(last.id.to_string()));
         if added.is_empty() {
             return Ok(Resolved::Declined(RESTORED, HeadChange::Set { sha, base: mark }));
         }
-        // The label vouches for the text that its sender saw.
-        if !self.hosts.may_write(&self.remote, &issue.author).await?
-            && self.hosts.is_edited(&self.remote, &issue, last.at).await?
-        {
-            return Ok(Resolved::Ignored(CHANGED));
-        }
-        let mut starts = Vec::new();
-        for (path, triggers) in
-            triggers_of(&files).filter(|(_, of)| of.takes_confidential_issues || !issue.confidential)
-        {
-            if let Some(labeling) = added.iter().find(|new| triggers.issue_label.as_ref() == Some(&new.label))
-            {
-                let mut cause = json!(issue);
-                cause["sender"] = labeling.sender.as_str().into();
-                starts.push((path.clone(), cause));
+        let is_steered = added.iter().any(|new| steered.iter().any(|file| file.label == new.label));
+        match self.plain_starts(issue, &files, &steered, &added).await? {
+            Ok(starts) => Ok(Resolved::Reaction(Box::new(Reaction {
+                event: GitEvent::Issue(number),
+                sha,
+                starts,
+                mark,
+            }))),
+            Err(_) if is_steered && !self.items_of(number).await?.is_empty() => {
+                self.explain_issue(pending, number, HeadChange::Set { sha, base: mark }).await
             }
+            Err(reason) => Ok(Resolved::Ignored(reason)),
         }
-        if starts.is_empty() {
-            return Ok(Resolved::Ignored(CONFIDENTIAL));
+    }
+
+    /// Returns false if the visit must be repeated. `before` has the rows from before this delivery.
+    async fn steer_and_start(
+        &mut self,
+        pending: &PendingDelivery,
+        visit: &Visit<'_>,
+        files: &[WorkflowFile],
+        before: &[orc_domain::WorkItem],
+    ) -> Result<bool, RepositoryError> {
+        self.end_pulls(before.to_vec()).await?;
+        if !Box::pin(self.visit(visit)).await? {
+            return Ok(false);
         }
-        let text = issue_text::read(self.hosts, &self.remote, &issue).await?;
-        for (_, cause) in &mut starts {
-            cause["text"] = text.as_str().into();
+        let open = visit.issue.filter(|issue| issue.open);
+        if let Some(issue) = open {
+            Box::pin(self.start_work(pending, issue, files, before)).await?;
         }
-        Ok(Resolved::Reaction(Box::new(Reaction { event: GitEvent::Issue(number), sha, starts, mark })))
+        Box::pin(self.visit_followers(visit.number, open.is_some(), true)).await?;
+        Ok(true)
+    }
+
+    /// The files without an agent start at once. The inner error says why none does.
+    async fn plain_starts(
+        &self,
+        issue: &Issue,
+        files: &[WorkflowFile],
+        steered: &[SteeredFile],
+        added: &[&Labeling],
+    ) -> Result<Result<Vec<(Text, Value)>, &'static str>, RepositoryError> {
+        let mut wanted = Vec::new();
+        let is_plain = |path: &Text| steered.iter().all(|file| file.path != *path);
+        for (path, triggers) in triggers_of(files)
+            .filter(|(path, of)| is_plain(path) && (of.takes_confidential_issues || !issue.confidential))
+        {
+            wanted.extend(
+                added
+                    .iter()
+                    .find(|new| triggers.issue_label.as_ref() == Some(&new.label))
+                    .map(|new| (path, *new)),
+            );
+        }
+        let Some(last) = wanted.iter().map(|(_, labeling)| labeling.at).max() else {
+            return Ok(Err(CONFIDENTIAL));
+        };
+        // The label vouches for the text that its sender saw.
+        if self.may_have_strangers_text(issue).await?
+            && self.hosts.is_edited(&self.remote, issue, last).await?
+        {
+            return Ok(Err(CHANGED));
+        }
+        let text = issue_text::read(self.hosts, &self.remote, issue, false).await?;
+        Ok(Ok(wanted
+            .into_iter()
+            .map(|(path, new)| (path.clone(), self.cause_of(issue, &new.sender, &text)))
+            .collect()))
+    }
+
+    /// Ends a delivery that starts no plain file.
+    async fn explain_issue(
+        &self,
+        pending: &PendingDelivery,
+        number: u64,
+        head: HeadChange,
+    ) -> Result<Resolved, RepositoryError> {
+        let own = self.intake.pending.iter().find(|known| known.delivery.id == pending.delivery.id);
+        if own.is_some_and(|own| !own.started.is_empty()) {
+            return Ok(Resolved::Finished(None, head));
+        }
+        let items = self.items_of(number).await?;
+        let reason = match items.iter().find(|item| item.ticket.request.is_some()) {
+            Some(item) => standing::of_request(item, &item.ticket).reason.into(),
+            None => "the issue has no new label of a trigger from a user with write access".into(),
+        };
+        Ok(Resolved::Finished(Some(reason), head))
     }
 
     async fn ask_for_label(&mut self, number: u64, labeling: &Labeling) -> Result<(), RepositoryError> {
@@ -103,32 +210,80 @@ impl Turn<'_> {
 
     pub(super) async fn find_issues(&mut self) -> Result<(), RepositoryError> {
         let (labels, now) = (self.pace.interests.labels.clone(), self.service.cluster.now());
+        let is_early = self.remote.linear.is_some() && now < self.pace.issues_polled_at + LINEAR_PAUSE_MIN;
         if labels.is_empty()
+            || is_early
             || self.repository.settings.host == HostKind::Git
-            || !self.hosts.may_poll(&self.remote).await?
+            || !self.hosts.may_poll_issues(&self.remote).await?
         {
             return Ok(());
         }
+        self.pace.issues_polled_at = now;
         let read_at = self.pace.interests.issues_read_at;
-        let since = read_at.0.saturating_sub(SKEW_MS).max(self.oldest_label_ms());
+        let since = read_at.0.saturating_sub(SKEW_MS).max(self.oldest_issue_label_ms());
         let changed = self.hosts.changed_issues(&self.remote, orc_api::Timestamp(since)).await?;
         // The request keeps its address while nothing changes, so that the host can answer it for free.
         let moves_on = !changed.is_empty() || now.since(read_at) > SAME_REQUEST_FOR;
+        self.pace.examined.retain(|number, _| changed.iter().any(|issue| issue.number == *number));
         for issue in changed {
-            let name = reference::of_issue(issue.number);
-            let is_due = match issue.open {
-                _ if self.is_pending(&name) => false,
-                true => !self.new_labelings(&issue, &labels).await?.is_empty(),
-                false => self.head(&name).await?.is_some(),
-            };
-            if is_due {
-                let delivery = generated(DeliveryVia::Poll, GitEvent::Issue(issue.number), Some(name));
-                let pending = PendingDelivery::new(delivery, RefChange::Issue(issue.number));
-                self.send(IntakeCommand::Receive(Box::new(pending))).await?;
+            if !self.is_pending(&self.repository.settings.issue_reference(issue.number))
+                && self.is_news(&issue).await?
+                && Box::pin(self.examine(&issue, &labels)).await.or_else(|error| skip(&issue, error))?
+            {
+                let first_at = self
+                    .pace
+                    .examined
+                    .get(&issue.number)
+                    .filter(|(at, ..)| *at == issue.changed_at)
+                    .map(|(_, first, _)| *first);
+                self.pace
+                    .examined
+                    .insert(issue.number, (issue.changed_at, first_at.unwrap_or(now), first_at.is_some()));
             }
         }
         self.pace.interests.issues_read_at = if moves_on { now } else { read_at };
-        Ok(())
+        if self.steers() { Box::pin(self.sweep()).await } else { Ok(()) }
+    }
+
+    /// A list has an issue for a minute after its change. The leader examines it twice, because a second change may have
+    /// got the same date. The tickets tell a new leader the same.
+    async fn is_news(&self, issue: &Issue) -> Result<bool, RepositoryError> {
+        let now = self.service.cluster.now();
+        if let Some((_, first_at, is_confirmed)) =
+            self.pace.examined.get(&issue.number).filter(|(at, ..)| *at == issue.changed_at)
+        {
+            return Ok(!is_confirmed && now >= *first_at + SAME_DATE_FOR);
+        }
+        let items = self.items_of(issue.number).await?;
+        let is_read =
+            |ticket: &Ticket| ticket.changed_at.0 == issue.changed_at.0 && ticket.unconfirmed_since.is_none();
+        // Only a delivery takes a label, and it may have failed.
+        let is_taken = |label: &String| {
+            items.iter().any(|item| item.ticket.label.as_ref().is_some_and(|own| *own.name == **label))
+        };
+        let has_new_label = issue.open
+            && issue
+                .labels
+                .iter()
+                .any(|label| self.pace.interests.labels.contains(label) && !is_taken(label));
+        Ok(items.is_empty() || has_new_label || !items.iter().all(|item| is_read(&item.ticket)))
+    }
+
+    /// Returns false if it has left the issue to a delivery.
+    async fn examine(&mut self, issue: &Issue, labels: &BTreeSet<String>) -> Result<bool, RepositoryError> {
+        let is_due = match issue.open {
+            true => !self.new_labelings(issue, labels).await?.is_empty(),
+            false => self.head(&self.repository.settings.issue_reference(issue.number)).await?.is_some(),
+        };
+        if is_due {
+            // If that delivery fails, the next poll makes another one.
+            return self.deliver_issue(issue.number).await.map(|()| false);
+        }
+        if self.steers() {
+            self.revisit(issue.number, Some(issue), Depth::Comments).await?;
+            self.visit_followers(issue.number, issue.open, false).await?;
+        }
+        Ok(true)
     }
 
     /// The wanted labels that the issue has from users with write access, and that have started no run yet.
@@ -140,23 +295,43 @@ impl Turn<'_> {
         if !issue.labels.iter().any(|label| wanted.contains(label)) {
             return Ok(Vec::new());
         }
-        let head = self.head(&reference::of_issue(issue.number)).await?;
+        let head = self.head(&self.repository.settings.issue_reference(issue.number)).await?;
         let handled: Option<u64> = head.and_then(|head| head.base.as_deref()?.parse().ok());
-        let all = self.hosts.labelings(&self.remote, issue.number).await?;
+        let all = self.hosts.labelings(&self.polling(), issue.number).await?;
         let newest: BTreeMap<String, Labeling> =
             all.into_iter().map(|labeling| (labeling.label.clone(), labeling)).collect();
         let mut found = Vec::new();
         for (label, labeling) in newest {
-            let is_new = Some(labeling.id) > handled && labeling.at.0 >= self.oldest_label_ms();
+            let is_new = Some(labeling.id) > handled && labeling.at.0 >= self.oldest_issue_label_ms();
             if is_new
                 && wanted.contains(&label)
                 && issue.labels.contains(&label)
-                && self.hosts.may_write(&self.remote, &labeling.sender).await?
+                && self.may_label(issue, &labeling.sender).await?
             {
                 found.push(labeling);
             }
         }
         Ok(found)
+    }
+
+    /// The label of a plan may come from a GitHub App, which is no collaborator.
+    async fn may_label(&self, issue: &Issue, login: &str) -> Result<bool, HostError> {
+        let place = Place { hosts: self.hosts, remote: &self.polling(), thread: Thread::Issue(issue.number) };
+        if issue_facts::is_task(issue) && login == issue.author {
+            place.is_insider(login).await
+        } else {
+            place.may_write(login).await
+        }
+    }
+
+    fn oldest_issue_label_ms(&self) -> u64 {
+        let connected = self
+            .repository
+            .settings
+            .linear
+            .as_ref()
+            .map_or(0, |team| team.connected_at.0.saturating_sub(SKEW_MS));
+        self.oldest_label_ms().max(connected)
     }
 
     pub(super) fn oldest_label_ms(&self) -> u64 {

@@ -2,6 +2,7 @@
 //! turn. A repository has a task only during its turn, and never two turns at once.
 
 mod agents;
+mod blockers;
 mod commands;
 mod compare;
 mod deployments;
@@ -12,8 +13,11 @@ mod host_workflows;
 mod issue_text;
 mod issues;
 mod merges;
+mod notices;
+mod orders;
 mod pace;
 mod reactions;
+mod ready;
 mod refs;
 mod repeats;
 mod resolve;
@@ -22,6 +26,7 @@ pub(super) mod schedules;
 mod select;
 mod skips;
 mod starts;
+mod steering;
 mod turn;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use orc_domain::{RunId, Timestamp};
+use orc_domain::{RunId, Text, Timestamp};
 use orc_internal::{
     git_host::HostError,
     outside::{Health, times},
@@ -48,6 +48,13 @@ pub(super) struct Pace {
     pub(super) interests: Interests,
     /// When the host was last asked about the workflows for which a deployment waits.
     pub(super) gated_at: BTreeMap<RunId, Timestamp>,
+    pub(super) issues_polled_at: Timestamp,
+    /// By issue: the date of the examined change, when it was first examined, and whether it was examined again.
+    pub(super) examined: BTreeMap<u64, (orc_api::Timestamp, Timestamp, bool)>,
+    /// When the next sweep is due, and the issue of the last one.
+    pub(super) swept: (Timestamp, u64),
+    /// The version of each ready work item that has got a delivery, and the time of that.
+    pub(super) offered: BTreeMap<Text, (u64, Timestamp)>,
     /// The leader's count of failed runs when the last turn began.
     pub(super) failure_count: u64,
     health: Health,
@@ -152,7 +159,10 @@ impl RepositoryError {
             | RepositoryError::UnknownRef(_)
             | RepositoryError::NoHosts => true,
             RepositoryError::Rejected(rejection) => matches!(rejection, orc_domain::Rejection::Invalid(_)),
-            RepositoryError::Unavailable(_) | RepositoryError::Read(_) | RepositoryError::Moved => false,
+            RepositoryError::Unavailable(_)
+            | RepositoryError::Read(_)
+            | RepositoryError::Unreadable(_)
+            | RepositoryError::Moved => false,
         }
     }
 }

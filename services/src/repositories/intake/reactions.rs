@@ -7,7 +7,7 @@ use orc_internal::git_host::HostError;
 use orc_workflow::definition::triggers::Triggers;
 use serde_json::Value;
 
-use super::{files::WorkflowFile, starts::Details, turn::Turn};
+use super::{files::WorkflowFile, starts::Details, steering::SteeredFile, turn::Turn};
 use crate::repositories::{RepositoryError, reference};
 
 /// The labels, failures and commands that the files of the default branch wait for.
@@ -15,6 +15,7 @@ use crate::repositories::{RepositoryError, reference};
 pub(super) struct Interests {
     sha: Option<Text>,
     pub(super) labels: BTreeSet<String>,
+    pub(super) steered: Arc<[SteeredFile]>,
     pub(super) files: BTreeSet<String>,
     /// When the host was last asked for issues with these labels.
     pub(super) issues_read_at: Timestamp,
@@ -42,11 +43,12 @@ impl Turn<'_> {
         let Some(sha) = self.default_sha.clone() else { return Ok(()) };
         self.read_interests().await?;
         self.find_failures(&sha, asks_host).await?;
-        if asks_host {
-            self.find_issues().await?;
-            self.find_commands().await?;
+        let found = if asks_host { Box::pin(self.find_issues()).await } else { Ok(()) };
+        if self.steers() {
+            self.offer_ready().await?;
         }
-        Ok(())
+        // An outage of Linear must not hide the commands on the git host.
+        if asks_host { self.find_commands().await.and(found) } else { found }
     }
 
     /// Asks the host only if the default branch has moved.
@@ -72,6 +74,7 @@ impl Turn<'_> {
                 } else {
                     Timestamp(0)
                 },
+                steered: SteeredFile::all_of(&files, &self.repository.settings),
                 labels,
                 commands,
             };

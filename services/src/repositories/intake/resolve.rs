@@ -26,6 +26,8 @@ pub(super) enum Resolved {
     Ignored(&'static str),
     /// Starts nothing, and keeps the cause from being found again.
     Declined(&'static str, HeadChange),
+    /// The runs have started already, or the reason says why none has.
+    Finished(Option<Text>, HeadChange),
     Removed(&'static str),
     Waits,
 }
@@ -60,13 +62,13 @@ impl Turn<'_> {
             (RefChange::Pushed { .. }, None) if is_repeated(pending, head.as_ref(), None) => {
                 Ok(Resolved::Ignored(REPEATED))
             }
-            (RefChange::Issue(number), _) => self.resolve_issue(pending, *number).await,
+            (RefChange::Issue(number), _) => Box::pin(self.resolve_issue(pending, *number)).await,
             (RefChange::Failed(run), _) => self.resolve_failure(*run).await,
             (RefChange::FailedOnHost, _) => {
                 self.resolve_host_failure(&reference, pending.delivery.sha.clone()).await
             }
             (RefChange::Unreviewed(number), _) => self.resolve_review(pending, *number).await,
-            (RefChange::Commented(number), _) => self.resolve_command(*number).await,
+            (RefChange::Commented(number), _) => Box::pin(self.resolve_command(pending, *number)).await,
             (_, Some(number)) => self.resolve_pull_request(pending, number, head).await,
             (RefChange::Due { schedule, occurrence, .. }, None) => {
                 self.resolve_occurrence(pending, schedule, *occurrence).await
@@ -234,6 +236,7 @@ impl Turn<'_> {
             repo: self.repository.name.clone(),
             repo_id: self.repository.id,
             event,
+            team: self.repository.settings.issue(0).team.filter(|_| matches!(event, GitEvent::Issue(_))),
             sha,
             branch: reference.strip_prefix(reference::BRANCHES).map(Text::from),
             tag: reference.strip_prefix(reference::TAGS).map(Text::from),

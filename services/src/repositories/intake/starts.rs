@@ -40,6 +40,8 @@ pub(super) struct Details {
     pub(super) head: Option<String>,
     pub(super) before: Option<String>,
     pub(super) changed: Option<Vec<String>>,
+    /// Replaces the priority of the file.
+    pub(super) priority: Option<orc_domain::Priority>,
 }
 
 impl Turn<'_> {
@@ -187,11 +189,11 @@ fn plan(
     pending: &PendingDelivery,
     details: &Details,
 ) -> Result<Box<CreateRun>, PlanError> {
-    let (change, Details { cause, head, before, changed }) = (&pending.change, details.clone());
+    let (change, Details { cause, head, before, changed, priority }) = (&pending.change, details.clone());
     let shown = Git { head, before, changed, ..visible(git) };
     let trigger = Some(shown.trigger());
     let inputs = inputs::typed(compiled, pending.inputs.as_ref())?;
-    let mut request = RunRequest { inputs, trigger, ..RunRequest::default() };
+    let mut request = RunRequest { inputs, trigger, priority, ..RunRequest::default() };
     if let RefChange::Due { schedule, occurrence, .. } = change {
         let trigger = json!({
             "type": "cron", "schedule": &*schedule.trigger, "scheduledAt": occurrence.instant.0, "manual": false,
@@ -214,7 +216,10 @@ fn plan(
     if let (GitEvent::Issue(number), Some(title)) = (git.event, cause["title"].as_str()) {
         // The issue replaces the commit in the default title.
         if create.labels.get(TITLE_LABEL) == visible(git).labels().get(TITLE_LABEL) {
-            let titled = Git { message: format!("#{number} {title}"), ..Git::default() };
+            let titled = Git {
+                message: format!("{} {title}", orc_domain::IssueId { team: git.team.clone(), number }),
+                ..Git::default()
+            };
             create.labels.extend(titled.labels().remove_entry(TITLE_LABEL));
         }
         create.labels.entry("issue".into()).or_insert_with(|| number.to_string().into());

@@ -16,7 +16,7 @@ use orc_internal::git_host::{GitHosts, HostError, Remote};
 use super::{files::WorkflowFile, pace::Pace, refs::LAG_MAX, resolve::Resolved, schedules::default_sha};
 use crate::{
     Proposer,
-    repositories::{Repositories, RepositoryError, deliveries::new_id, intake_command},
+    repositories::{Repositories, RepositoryError, deliveries::new_id, intake_command, reference},
 };
 
 /// After this time, a delivery that the host cannot serve stops holding up the later ones of its ref.
@@ -171,17 +171,26 @@ impl Turn<'_> {
 
     async fn handle(&mut self, pending: &PendingDelivery) -> Result<Progress, RepositoryError> {
         let resolved = self.resolve(pending).await?;
-        if !matches!(resolved, Resolved::Waits | Resolved::Ignored(_)) {
+        if !matches!(
+            resolved,
+            Resolved::Waits | Resolved::Ignored(_) | Resolved::Finished(_, HeadChange::Keep)
+        ) {
             self.confirm_address().await?;
         }
         let (reason, head) = match resolved {
             Resolved::Waits => return Ok(Progress::Waits),
             Resolved::Ignored(reason) => (Some(reason.into()), HeadChange::Keep),
             Resolved::Removed(reason) => {
-                self.recheck_pull_requests(pending.delivery.reference.as_deref().unwrap_or_default()).await?;
+                let name = pending.delivery.reference.as_deref().unwrap_or_default();
+                self.recheck_pull_requests(name).await?;
+                if let Some(number) = reference::pull_request_number(name) {
+                    let item = self.item_with_pull(number).await?;
+                    self.end_pulls(Vec::from_iter(item)).await?;
+                }
                 (Some(reason.into()), HeadChange::Remove)
             }
             Resolved::Declined(reason, head) => (Some(reason.into()), head),
+            Resolved::Finished(reason, head) => (reason, head),
             Resolved::Reaction(reaction) => (None, self.react(pending, *reaction).await?),
             Resolved::Review(review) => {
                 self.start_review(pending, *review).await?;
@@ -211,12 +220,12 @@ impl Turn<'_> {
         let is_unreadable = pending.delivery.via == DeliveryVia::Poll
             && matches!(error, RepositoryError::Host(HostError::NotFound(_) | HostError::Invalid(_)));
         let is_final = is_unreadable || !pending.started.is_empty() && pending.covers_all_files();
-        // Nothing would remove the head of a review.
+        // Nothing would remove the head of a review, and that of an issue has the mark of its labels.
         let head = pending
             .delivery
             .sha
             .clone()
-            .filter(|_| is_final && !matches!(pending.change, RefChange::Unreviewed(_)))
+            .filter(|_| is_final && !matches!(pending.change, RefChange::Unreviewed(_) | RefChange::Issue(_)))
             .map_or(HeadChange::Keep, |sha| HeadChange::Set { sha, base: None });
         let (delivery, reason) = (pending.delivery.id.clone(), Some(error.to_string().into()));
         tracing::warn!(repo = %self.repository.name, %delivery, %error, "a delivery failed");

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use orc_api::{
     Timestamp,
-    repo_actions::{LAND, REVIEW},
+    repo_actions::{LAND, PLAN, REVIEW},
 };
 use orc_domain::{
     Command, Event, Expect, GitEvent, GitOrigin, Json, Recorded, Repository, Rights, Run, RunId, State,
@@ -15,7 +15,7 @@ use orc_domain::{
 };
 use orc_internal::{
     commit_status::{Phase, Status, one_line},
-    git_host::{Comment, GitHosts, HostError, Remote, Thread},
+    git_host::{Comment, Thread},
 };
 use orc_raft::store::EventsError;
 use serde::{Deserialize, Serialize};
@@ -24,6 +24,7 @@ use tracing::warn;
 
 use super::{
     Reporter,
+    progress::{self, Progress},
     replies::{Asked, QuestionId},
     send::Unsent,
 };
@@ -32,6 +33,8 @@ use crate::{
     repositories::{
         RepositoryError,
         comment_text::{COMMAND, cut},
+        place::Place,
+        work::takes_commands,
     },
 };
 
@@ -55,15 +58,8 @@ const DESCRIPTION_CHARS_MAX: usize = 500;
 /// With its indentation, a question must fit into a comment.
 const PROMPT_BYTES_MAX: usize = 12_000;
 
-/// The run's status, and its open question.
-type Stage = (Option<&'static str>, Option<QuestionId>);
-
-/// The issue or pull request of a run, and the means to reach it.
-pub(super) struct Place<'a> {
-    pub(super) hosts: &'a dyn GitHosts,
-    pub(super) remote: Remote,
-    pub(super) thread: Thread,
-}
+/// The run's status, its open question, and the progress of its landing.
+type Stage = (Option<&'static str>, Option<QuestionId>, Option<Progress>);
 
 #[derive(Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 struct Saved {
@@ -134,9 +130,14 @@ impl Reporter {
             return Ok(());
         }
         let (questions, mut finished) = (self.open_questions().await?, Vec::<RunId>::new());
+        let progress = cluster.inspect(progress::of_live_runs).await?;
         for (id, one) in &mut backlog.runs {
             let question = questions.get(id);
-            let stage = (cluster.run(id).map(|run| run.shown_status()), question.map(|asked| asked.id));
+            let stage = (
+                cluster.run(id).map(|run| run.shown_status()),
+                question.map(|asked| asked.id),
+                progress.get(id).copied(),
+            );
             if stage == one.stage && one.due_at.is_some_and(|due_at| Instant::now() < due_at) {
                 continue;
             }
@@ -195,11 +196,15 @@ impl Reporter {
         let (cluster, id) = (&self.service.cluster, run.id);
         let Some((repository, thread)) = thread_of(cluster, run) else { return Ok(true) };
         let status = self.status_of(id).await?;
+        let progress = progress::describe(cluster, &repository, run).await?;
         let (text, question) = match run.origin.repository_file().filter(|git| git.event.is_review()) {
             Some(git) if matches!(status.phase, Phase::Failed | Phase::TimedOut) => {
                 (text_of_failure(&status, git), None)
             }
             Some(_) => return Ok(status.phase.is_final()),
+            None if let Some(progress) = progress.filter(|text| question.is_none() && !text.is_empty()) => {
+                (format!("{}\n\n{progress}", text_of(&status, None)), None)
+            }
             None if matches!(status.phase, Phase::Failed | Phase::TimedOut | Phase::Cancelled) => {
                 (text_of_unresolved(&status), None)
             }
@@ -212,8 +217,8 @@ impl Reporter {
         let remote = self.service.polling_remote(&repository).await;
         let sent = match remote {
             Ok(remote) => {
-                let place = Place { hosts, remote, thread };
-                self.exchange(&place, id, one, text, question).await
+                let place = Place { hosts, remote: &remote, thread };
+                self.exchange(place, id, one, text, question).await
             }
             Err(RepositoryError::Host(error)) => Err(Unsent::Host(error)),
             Err(_) => Err(Unsent::Unready),
@@ -229,7 +234,7 @@ impl Reporter {
 
     async fn exchange(
         &self,
-        place: &Place<'_>,
+        place: Place<'_>,
         id: RunId,
         one: &mut Tracked,
         mut text: String,
@@ -238,7 +243,7 @@ impl Reporter {
         if let Some(asked) = question
             && one.saved.asked.is_none_or(|(known, _)| known != asked.id)
         {
-            let all = place.hosts.comments(&place.remote, place.thread, "").await?;
+            let all = place.hosts.comments(place.remote, place.thread, "").await?;
             one.saved.asked = Some((asked.id, last_before(asked.id, &all, id, one.saved.comment)));
         }
         if let Some((question, after)) = question.and(one.saved.asked) {
@@ -334,26 +339,6 @@ impl Backlog {
     }
 }
 
-impl Place<'_> {
-    /// Returns the id of the comment. The marker finds a comment whose id was lost.
-    async fn show(&self, known: Option<u64>, marker: &str, text: &str) -> Result<u64, HostError> {
-        let (hosts, body) = (self.hosts, format!("{text}\n\n{marker}"));
-        let known = match known {
-            Some(id) => Some(id),
-            None => {
-                hosts.comments(&self.remote, self.thread, marker).await?.first().map(|comment| comment.id)
-            }
-        };
-        if let Some(id) = known {
-            match hosts.edit_comment(&self.remote, self.thread, id, &body).await {
-                Err(HostError::NotFound(_)) => {}
-                edited => return edited.map(|()| id),
-            }
-        }
-        hosts.add_comment(&self.remote, self.thread, &body).await
-    }
-}
-
 fn state_key() -> StateKey {
     COMMENTS_KEY.parse().expect("the key is valid")
 }
@@ -397,7 +382,7 @@ fn last_before(question: QuestionId, all: &[Comment], run: RunId, own: Option<u6
 
 pub(super) fn grants_landings(cluster: &Cluster) -> bool {
     let rows = cluster.access();
-    rows.repositories.values().any(|row| row.settings.grants.names_action(LAND))
+    rows.repositories.values().any(|row| takes_commands(&row.settings))
 }
 
 fn grants_comments(cluster: &Cluster) -> bool {
@@ -407,11 +392,11 @@ fn grants_comments(cluster: &Cluster) -> bool {
 
 fn takes_comments(repository: &Repository) -> bool {
     let grants = &repository.settings.grants;
-    grants.names_action(LAND) || grants.actions.iter().any(|pattern| covers(pattern, REVIEW))
+    takes_commands(&repository.settings) || grants.actions.iter().any(|pattern| covers(pattern, REVIEW))
 }
 
 fn may_write(git: &GitOrigin) -> bool {
-    git.event.is_review() || git.trust == Trust::Trusted
+    git.event.is_review() || git.trust == Trust::Trusted || matches!(git.event, GitEvent::Issue(_))
 }
 
 fn started(event: &Event) -> Option<RunId> {
@@ -432,15 +417,23 @@ async fn may_need_comment(cluster: &Cluster, id: RunId) -> Result<bool, Unsent> 
     Ok(is_review || landing_repository(cluster, &run).await?.is_some())
 }
 
-/// `None` unless the run's file has a landing, and its grant.
+/// `None` unless the run's file has a landing or a plan, and its grant.
 async fn landing_repository(cluster: &Cluster, run: &Run) -> Result<Option<Arc<Repository>>, Unsent> {
     let Some(git) = run.origin.repository_file() else { return Ok(None) };
     let repository = cluster.repository(&git.repo).filter(|row| git.is_of(row));
-    if Rights::of(git, repository.as_deref()).check_named_action(LAND).is_err() {
+    let granted = granted_actions(git, repository.as_deref());
+    if granted.is_empty() {
         return Ok(None);
     }
     let Some(definition) = cluster.find_definition(run.definition).await? else { return Ok(None) };
-    Ok(repository.filter(|_| definition.has_action(LAND)))
+    Ok(repository.filter(|_| granted.iter().any(|action| definition.has_action(action))))
+}
+
+fn granted_actions(git: &GitOrigin, repository: Option<&Repository>) -> Vec<&'static str> {
+    [LAND, PLAN]
+        .into_iter()
+        .filter(|action| Rights::of(git, repository).check_named_action(action).is_ok())
+        .collect()
 }
 
 /// `None` without a grant, which is the operator's consent to the comment and its replies.
@@ -448,7 +441,8 @@ fn thread_of(cluster: &Cluster, run: &Run) -> Option<(Arc<Repository>, Thread)> 
     let git = run.origin.repository_file()?;
     let repository = cluster.repository(&git.repo).filter(|row| git.is_of(row))?;
     let thread = if let GitEvent::Issue(number) = git.event {
-        Rights::of(git, Some(&*repository)).check_named_action(LAND).ok()?;
+        let is_of_tracker = repository.settings.issue(number).team == git.team;
+        granted_actions(git, Some(&repository)).first().filter(|_| is_of_tracker)?;
         Thread::Issue(number)
     } else {
         Thread::PullRequest(git.pr.filter(|_| git.event.is_review() && takes_comments(&repository))?)
@@ -507,6 +501,9 @@ fn text_of(status: &Status, question: Option<&Asked>) -> String {
                 as_code(&prompt)
             )
         }
+        Some(asked) if asked.is_about_budget => format!(
+            "{text}\n\nA budget is used up. An approver of the cluster can allow more in the dashboard, or with `orc approval`."
+        ),
         Some(_) => format!("{text}\n\nIt waits for a decision in the dashboard, or with `orc approval`."),
         None => text,
     }

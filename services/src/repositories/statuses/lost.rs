@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::{LATE_MAX, Reporter, comments, marks, place, send::Unsent};
 use crate::{
     notifications::news::NO_VERDICT,
-    repositories::{RepositoryError, intake_command, is_insider, reference, restore::or_empty},
+    repositories::{RepositoryError, intake_command, place::Place, reference, restore::or_empty},
 };
 
 /// The limit for one repository. A head without a pending status costs one request.
@@ -167,7 +167,7 @@ impl Reporter {
         for comment in or_empty(hosts.comments(remote, thread, comments::MARKER_START).await)? {
             if let Some(run) = comments::unfinished_run(&comment.body)
                 && self.service.cluster.find_run(run).await?.is_none()
-                && or_empty(is_insider(hosts, remote, &comment.author).await)?
+                && or_empty(Place { hosts, remote, thread }.is_insider(&comment.author).await)?
             {
                 let text = comments::text_of_lost(run);
                 or_empty(hosts.edit_comment(remote, thread, comment.id, &text).await)?;

@@ -5,6 +5,7 @@ mod choice;
 mod comments;
 mod lost;
 mod marks;
+mod progress;
 mod replies;
 mod send;
 mod wakes;

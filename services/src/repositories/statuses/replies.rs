@@ -4,16 +4,21 @@
 use std::{collections::BTreeMap, iter::successors, time::Duration};
 
 use orc_api::questions::Question;
-use orc_domain::{Command, Json, Run, RunId, ShownDecision, State, StepIx, Text};
+use orc_domain::{
+    Command, DeliveryCommand, IntakeCommand, Json, RuleChange, Run, RunId, ShownDecision, State, StepIx,
+    Text, WorkCommand, WorkKey,
+};
 use orc_internal::json_text;
 use serde_json::{Value, json};
 
-use super::{Reporter, comments::Place, send::Unsent};
+use super::{Reporter, send::Unsent};
 use crate::{
     render,
     repositories::{
         audit_decision,
         comment_text::{COMMAND, cut, is_written_by_orc},
+        place::Place,
+        work::orders::Order,
         writers::Writers,
     },
 };
@@ -28,6 +33,7 @@ pub(super) type QuestionId = (RunId, StepIx, Option<u32>);
 pub(super) struct Asked {
     pub(super) id: QuestionId,
     pub(super) takes_reply: bool,
+    pub(super) is_about_budget: bool,
     /// Secrets and masked values are hidden.
     pub(super) prompt: String,
     /// The time until the next search for a reply. It grows with the wait.
@@ -57,7 +63,14 @@ impl Reporter {
         let found = run.steps.get(usize::from(step)).and_then(|step| step.open_questions().next());
         let Some((number, open)) = found else {
             let (id, prompt, digest) = ((run.id, step, None), String::new(), Text::default());
-            return Ok(Asked { id, takes_reply: false, prompt, pause: Duration::MAX, digest });
+            return Ok(Asked {
+                id,
+                takes_reply: false,
+                is_about_budget: false,
+                prompt,
+                pause: Duration::MAX,
+                digest,
+            });
         };
         let mut request = render::raw(&open.request);
         let masks = cluster.masks_of(run).await?;
@@ -69,6 +82,7 @@ impl Reporter {
         Ok(Asked {
             id: (run.id, step, Some(number)),
             takes_reply,
+            is_about_budget: open.budget.is_some(),
             prompt: request["prompt"].as_str().unwrap_or_default().to_owned(),
             pause: if takes_reply { cluster.now().since(open.since) / 5 } else { Duration::MAX },
             digest: open.request.digest(),
@@ -79,12 +93,12 @@ impl Reporter {
     /// for one call, it moves `after` past those that are strangers.
     pub(super) async fn take_reply(
         &self,
-        place: &Place<'_>,
+        place: Place<'_>,
         asked: &Asked,
         after: &mut u64,
     ) -> Result<(), Unsent> {
-        let (hosts, remote) = (place.hosts, &place.remote);
-        if !hosts.may_poll(remote).await? {
+        let (hosts, remote) = (place.hosts, place.remote);
+        if !hosts.may_poll_issues(remote).await? {
             return Ok(());
         }
         let comments = hosts.comments(remote, place.thread, COMMAND).await?;
@@ -92,9 +106,10 @@ impl Reporter {
         let replies: Vec<_> = later.filter_map(|comment| Some((comment, reply_in(&comment.body)?))).collect();
         let mut writers = Writers::default();
         let authors = replies.iter().map(|(comment, _)| comment.author.as_str()).collect();
-        writers.look_up(hosts, remote, authors).await?;
+        writers.look_up(place, authors).await?;
         for (comment, reply) in replies {
             if writers.is_writer(&comment.author) {
+                self.note_answer(asked, comment.id).await?;
                 return self.answer(asked, &comment.author, reply).await;
             }
             if !writers.is_known(&comment.author) {
@@ -103,6 +118,17 @@ impl Reporter {
             }
         }
         Ok(())
+    }
+
+    /// Keeps the comment from reaching the agent a second time, as advice.
+    async fn note_answer(&self, asked: &Asked, comment: u64) -> Result<(), Unsent> {
+        let cluster = &self.service.cluster;
+        let run = cluster.run(&asked.id.0).filter(|_| cluster.rules().has(RuleChange::IssuesAreSteered));
+        let Some(git) = run.as_ref().and_then(|run| run.origin.repository_file()) else { return Ok(()) };
+        let command =
+            IntakeCommand::Work(Box::new(WorkCommand::NoteAnswer { key: WorkKey::of(git), comment }));
+        let command = DeliveryCommand::Intake { repo: git.repo.clone(), repo_id: git.repo_id, command };
+        self.proposer.propose(Command::from(command)).await.map(drop).map_err(|_| Unsent::Unready)
     }
 
     /// The rules refuse the answer if an approver was quicker.
@@ -134,7 +160,9 @@ fn reply_in(body: &str) -> Option<&str> {
     let rest =
         body.trim_start().strip_prefix(COMMAND).filter(|rest| rest.starts_with(char::is_whitespace))?;
     let reply = rest.trim();
-    (!reply.is_empty() && !is_written_by_orc(body)).then_some(reply)
+    // Other words, such as `retry`, may be the answer.
+    let steers = Order::all_in(body).any(|order| matches!(order, Order::Stop | Order::Status));
+    (!reply.is_empty() && !steers && !is_written_by_orc(body)).then_some(reply)
 }
 
 #[cfg(test)]
@@ -147,6 +175,7 @@ mod tests {
             ("/orc Blue,\r\nplease\r\n", Some("Blue,\r\nplease")),
             ("/orc\nBlue", Some("Blue")),
             ("/orc ", None),
+            ("/orc stop", None),
             ("/orchid", None),
             ("> /orc Blue", None),
             ("/orc Blue\n\n<!-- orc 12 -->", None),

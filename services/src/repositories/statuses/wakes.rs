@@ -6,9 +6,10 @@ use std::{
     time::Duration,
 };
 
-use orc_api::repo_actions::LAND;
+use orc_api::repo_actions::{LAND, PLAN};
 use orc_domain::{
     DeliveryEvent, DeliverySource, Event, IntakeCommand, SchedulingEvent, State, StepIx, TaskId, Text,
+    WorkChange, WorkKey,
 };
 use tokio::{
     sync::broadcast::error::TryRecvError,
@@ -138,14 +139,32 @@ fn observe(cluster: &Cluster, known: &mut ByRepository, event: &Event) {
             {
                 landings.notice(Instant::now());
             }
+            if let DeliveryEvent::WorkChanged { key, change } = &**delivery
+                && let Some(landings) = known.get_mut(&key.repo)
+            {
+                landings.due.extend(landings.all.iter().filter(|id| reads(cluster, **id, key, change)));
+            }
         }
         _ => {}
     }
 }
 
-/// `None` unless the task is a landing.
+/// A step reads the ticket of its own issue, and a plan also the rows of other issues.
+fn reads(cluster: &Cluster, id: TaskId, key: &WorkKey, change: &WorkChange) -> bool {
+    let run = id.step().and_then(|(run, _)| cluster.run(&run));
+    match run
+        .as_ref()
+        .and_then(|run| run.origin.repository_file())
+        .is_some_and(|git| WorkKey::of(git) == *key)
+    {
+        true => matches!(change, WorkChange::Ticket(_)),
+        false => cluster.task(&id).is_some_and(|task| &*task.action == PLAN),
+    }
+}
+
+/// `None` unless the task is a landing or a plan.
 fn repository_of(cluster: &Cluster, id: TaskId) -> Option<Text> {
-    cluster.task(&id).filter(|task| &*task.action == LAND)?;
+    cluster.task(&id).filter(|task| [LAND, PLAN].contains(&&*task.action))?;
     let run = cluster.run(&id.step()?.0)?;
     run.origin.repository_file().map(|git| git.repo.clone())
 }
@@ -155,7 +174,11 @@ fn live_landings(state: &State) -> Vec<(Text, TaskId)> {
     for run in state.runs_with_commit() {
         let Some(git) = run.origin.repository_file() else { continue };
         let tasks = state.tasks.range(TaskId::Step(run.id, 0)..=TaskId::Step(run.id, StepIx::MAX));
-        all.extend(tasks.filter(|(_, task)| &*task.action == LAND).map(|(id, _)| (git.repo.clone(), *id)));
+        all.extend(
+            tasks
+                .filter(|(_, task)| [LAND, PLAN].contains(&&*task.action))
+                .map(|(id, _)| (git.repo.clone(), *id)),
+        );
     }
     all
 }

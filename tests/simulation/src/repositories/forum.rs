@@ -1,4 +1,4 @@
-//! The issues, discussions and merges of a repository on the simulated host.
+//! The discussions and merges of a repository on the simulated host.
 
 use std::{
     collections::BTreeMap,
@@ -7,11 +7,12 @@ use std::{
 
 use orc_api::Timestamp;
 use orc_internal::git_host::{
-    Comment, Draft, HostError, Issue, MergeMethod, MergeResult, MergeRules, Review, ReviewVerdict, Thread,
+    Comment, Draft, HostError, MergeMethod, MergeResult, MergeRules, Review, ReviewVerdict, Thread,
 };
 
 use super::{
     git::{BRANCHES, Id, MAIN, sha},
+    issues::Version,
     repository::{Event, LAG_MAX, Pull, Repository},
 };
 use crate::system::elapsed;
@@ -25,14 +26,17 @@ pub const LABEL: &str = "agent";
 pub const ISSUES: &str = "issues/";
 pub const COMMANDS: &str = "commands/";
 /// Issues have lower numbers.
-const FIRST_PULL: u64 = 101;
+pub const FIRST_PULL: u64 = 101;
 
 #[derive(Default)]
 pub struct Forum {
     /// The methods that the host allows. Only a history with landings has any. On GitHub, a fast-forward stands for an
     /// unprotected branch, which accepts a push with any history.
     pub methods: Vec<MergeMethod>,
-    pub issues: BTreeMap<u64, Issue>,
+    /// The versions of each issue, oldest first.
+    pub issues: BTreeMap<u64, Vec<Version>>,
+    /// Each issue that the cluster has reported as done, and when.
+    pub done: Vec<(u64, Duration)>,
     /// The descriptions of the pull requests that the cluster has opened.
     pub descriptions: BTreeMap<u64, String>,
     /// The id of a comment is its index plus one.
@@ -71,35 +75,12 @@ pub fn shown<T: Clone>(all: &[Posted<T>], number: u64) -> Vec<T> {
     shown.map(|posted| posted.item.clone()).collect()
 }
 
-fn wall_clock() -> Timestamp {
+pub fn wall_clock() -> Timestamp {
     Timestamp(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64)
 }
 
 impl Repository {
-    /// A writer opens the issue with its label.
-    pub fn open_issue(&mut self, number: u64, label: &str) {
-        let issue = Issue {
-            number,
-            title: format!("Issue {number}"),
-            body: "Resolve it.".to_owned(),
-            author: WRITERS[0].to_owned(),
-            url: String::new(),
-            labels: vec![label.to_owned()],
-            open: true,
-            confidential: false,
-            changed_at: wall_clock(),
-        };
-        self.forum.issues.insert(number, issue);
-        self.announce(format!("{ISSUES}{number}"));
-    }
-
-    pub fn close_issue(&mut self, number: u64) {
-        let issue = self.forum.issues.get_mut(&number).expect("only an existing issue is closed");
-        (issue.open, issue.changed_at) = (false, wall_clock());
-        self.announce(format!("{ISSUES}{number}"));
-    }
-
-    fn announce(&mut self, reference: String) {
+    pub fn announce(&mut self, reference: String) {
         self.outbox.push(Event { history: self.history, reference, before: None, after: None });
     }
 
@@ -109,8 +90,11 @@ impl Repository {
         let comment = Comment { id, author: author.to_owned(), body: body.to_owned(), at: wall_clock() };
         let posted = self.post(number, author, comment);
         self.forum.comments.push(posted);
-        if number >= FIRST_PULL && body.starts_with('/') {
-            self.announce(format!("{COMMANDS}{number}"));
+        if self.forum.issues.contains_key(&number) {
+            self.change_issue_quietly(number, |_| {});
+        }
+        if body.starts_with('/') {
+            self.announce(format!("{}{number}", if number < FIRST_PULL { ISSUES } else { COMMANDS }));
         }
         id
     }
@@ -213,7 +197,7 @@ impl Repository {
         let first_line = self.forum.descriptions.get(&number).and_then(|text| text.lines().next());
         let closed = first_line.and_then(|line| line.strip_prefix("Closes #")?.parse().ok());
         if let Some(issue) = closed.filter(|_| is_head) {
-            self.close_issue(issue);
+            self.change_issue(issue, |version| version.close(Some(result)));
         }
         MergeResult::Merged
     }

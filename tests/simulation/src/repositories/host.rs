@@ -12,9 +12,9 @@ use orc_internal::{
     commit_status::{Phase, Shown, Status as RunStatus},
     git_host::{
         Answer, Change, Comment, CommitInfo, CommitStatus, Delivery, Diff, Draft, GitHosts, Heads, HostError,
-        HostKind, Identity, Issue, Labeling, LineComment, Merge, MergeResult, MergeRules, Proposal,
-        PullRequest, Push, QueueRequest, QueueState, Remote, Review, SentState, SentStatus, StatusPlace,
-        Thread, Transfer, WorkflowRun,
+        HostKind, Identity, LineComment, Merge, MergeResult, MergeRules, Proposal, PullRequest, Push,
+        QueueRequest, QueueState, Remote, Review, SentState, SentStatus, StatusPlace, Thread, Transfer,
+        WorkflowRun,
     },
 };
 use tokio::time::sleep;
@@ -45,8 +45,8 @@ pub struct Content {
 }
 
 /// What one request sees.
-struct Request<'a> {
-    repository: &'a mut Repository,
+pub(super) struct Request<'a> {
+    pub(super) repository: &'a mut Repository,
     state: State,
     is_foreign: bool,
 }
@@ -56,7 +56,7 @@ impl Host {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn answer<'a, T: Send + 'a>(
+    pub(super) fn answer<'a, T: Send + 'a>(
         &'a self,
         remote: &'a Remote,
         work: impl FnOnce(Request<'_>) -> Result<T, HostError> + Send + 'a,
@@ -74,7 +74,7 @@ impl Host {
     }
 
     /// Carries out a write, whose answer may get lost.
-    fn execute<'a, T: Send + 'a>(
+    pub(super) fn execute<'a, T: Send + 'a>(
         &'a self,
         remote: &'a Remote,
         work: impl FnOnce(&mut Repository) -> Result<T, HostError> + Send + 'a,
@@ -236,6 +236,7 @@ impl GitHosts for Host {
                 app_id: None,
                 is_polling: false,
                 agent_fork: None,
+                linear: None,
             })
         })
     }
@@ -249,14 +250,6 @@ impl GitHosts for Host {
     }
 
     fn check_right<'a>(&'a self, remote: &'a Remote, _: orc_internal::git_host::Right) -> Answer<'a, ()> {
-        self.answer(remote, |_| Ok(()))
-    }
-
-    fn has_label<'a>(&'a self, remote: &'a Remote, _: &'a str) -> Answer<'a, bool> {
-        self.answer(remote, |_| Ok(true))
-    }
-
-    fn create_label<'a>(&'a self, remote: &'a Remote, _: &'a str) -> Answer<'a, ()> {
         self.answer(remote, |_| Ok(()))
     }
 
@@ -434,38 +427,6 @@ impl GitHosts for Host {
         self.answer(remote, |request| request.write(place, status).map(|()| wanted))
     }
 
-    fn issue<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Option<Issue>> {
-        self.answer(remote, move |Request { repository, .. }| {
-            let lags = repository.lagging.receive(Read::Issue).is_some();
-            Ok(repository.forum.issues.get(&number).filter(|_| !lags).cloned())
-        })
-    }
-
-    fn changed_issues<'a>(&'a self, remote: &'a Remote, since: Timestamp) -> Answer<'a, Vec<Issue>> {
-        self.answer(remote, move |request| {
-            Ok(request
-                .repository
-                .forum
-                .issues
-                .values()
-                .filter(|issue| issue.changed_at >= since)
-                .cloned()
-                .collect())
-        })
-    }
-
-    fn labelings<'a>(&'a self, remote: &'a Remote, number: u64) -> Answer<'a, Vec<Labeling>> {
-        self.answer(remote, move |request| {
-            let open = request.repository.forum.issues.get(&number).filter(|issue| issue.open);
-            Ok(Vec::from_iter(open.map(|issue| Labeling {
-                id: number,
-                label: issue.labels[0].clone(),
-                sender: issue.author.clone(),
-                at: issue.changed_at,
-            })))
-        })
-    }
-
     fn comments<'a>(&'a self, remote: &'a Remote, thread: Thread, part: &'a str) -> Answer<'a, Vec<Comment>> {
         self.answer(remote, move |request| {
             let all = shown(&request.repository.forum.comments, number_of(thread));
@@ -621,6 +582,5 @@ impl GitHosts for Host {
         add_review(orc_internal::git_host::NewReview<'a>) -> ();
         remove_hook(u64) -> ();
         read(&'a str, &'a ReadRepository) -> Box<dyn Transfer>;
-        is_edited(&'a Issue, Timestamp) -> bool;
     }
 }

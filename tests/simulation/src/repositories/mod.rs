@@ -9,6 +9,7 @@ mod forum;
 mod generator;
 mod git;
 mod host;
+mod issues;
 mod lagging;
 pub mod landings;
 mod laws;

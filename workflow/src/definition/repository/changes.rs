@@ -118,7 +118,8 @@ pub(in crate::definition) fn read(reader: &mut Reader<'_>, root: &Node, triggers
     };
     triggers.push = read_one(reader, node, "push", &["branches", "tags", "paths"]);
     triggers.pull_request = read_one(reader, node, "pullRequest", &["branches", "paths"]);
-    triggers.issue_label = read_name(reader, node, "issue", &["label", "confidential"]);
+    triggers.issue_label = read_name(reader, node, "issue", &["label", "confidential", "limit"]);
+    triggers.issue_limit = node.get("issue").and_then(|issue| reader.integer(issue, "limit", 1..=1_000));
     triggers.takes_confidential_issues =
         node.get("issue").and_then(|issue| reader.boolean(issue, "confidential")).unwrap_or(false);
     triggers.failed_file = read_name(reader, node, "failure", &["file"]);

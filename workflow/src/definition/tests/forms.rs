@@ -334,7 +334,7 @@ fn errors_in_agents() {
         &[
             "3:19 missing-field `agent` needs `provider`",
             "3:32 unknown-field unknown field `tools`",
-            "3:61 wrong-type `outputSchema` must be a JSON Schema, a map, this is a text",
+            "3:61 wrong-type `outputSchema` must be a JSON Schema, a map, or `plan`, this is a text",
         ],
     );
 }

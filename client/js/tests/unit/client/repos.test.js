@@ -20,6 +20,11 @@ it('the methods of repositories encode the name, and send inputs as texts', asyn
   assert.deepEqual(await repos.files('a/b', { ref: 'v1' }), [{ file: 'one' }]);
   assert.deepEqual(await take(repos.verdicts('a/b')), [{ file: 'one' }]);
   await repos.deliveries('a/b');
+  assert.deepEqual(await take(repos.agentWork({ repo: 'a/b', plan: 7, needsPerson: true })), [
+    { file: 'one' },
+  ]);
+  await repos.agentFigures({ since: '7d' });
+  await repos.set('a/b', { tracker: 'linear:ENG', trackerKey: 'key' });
   await repos.repair('a/b', { hookBase: 'base' });
   await repos.check('a/b', { createLabels: true });
   await repos.remove('a/b');
@@ -31,6 +36,9 @@ it('the methods of repositories encode the name, and send inputs as texts', asyn
     'GET /repos/a%2Fb/files?ref=v1',
     'GET /repos/a%2Fb/verdicts?limit=500',
     'GET /repos/a%2Fb/deliveries',
+    'GET /agent-work?limit=500&repo=a%2Fb&plan=7&needsPerson=true',
+    'GET /agent-work/figures?since=7d',
+    'PATCH /repos/a%2Fb {"tracker":"linear:ENG","trackerKey":"key"}',
     'POST /repos/a%2Fb/repair {"hookBase":"base"}',
     'POST /repos/a%2Fb/check {"createLabels":true}',
     'DELETE /repos/a%2Fb',

@@ -9,8 +9,8 @@ from typing import Any
 from .._core.connection import Call
 from .._core.modes import Api, Items, Mode, operation, stream
 from .._core.nodes import path
-from .._values import encode_json, present
-from ..views import Delivery, RepoChecks, RepoFile, RepoReport, RepoView, Verdict
+from .._values import Duration, encode_json, milliseconds, present
+from ..views import AgentFigures, AgentWork, Delivery, RepoChecks, RepoFile, RepoReport, RepoView, Verdict
 from .reading import pages
 
 # How long a node may wait for the repository's host, in seconds.
@@ -89,6 +89,28 @@ class Repos(Api[Mode]):
         """Returns the last 50 deliveries, newest first."""
         page = await self._connection.get(path("/repos/{}/deliveries", name))
         return [Delivery.parse(item) for item in page["items"]]
+
+    @stream
+    async def agent_work(
+        self,
+        repo: str | None = None,
+        *,
+        since: Duration | None = None,
+        plan: int | None = None,
+        needs_person: bool = False,
+    ) -> Items[AgentWork]:
+        """Lists the work of agents, newest first. `plan` selects an issue of `repo` and the tasks of its plan.
+
+        Finished work is left out if its last activity is longer ago than `since`, by default 30 days.
+        """
+        query = present(repo=repo, since=milliseconds(since), plan=plan, needsPerson=needs_person or None)
+        return pages(self._connection, AgentWork, "/agent-work", **query)
+
+    @operation
+    async def agent_figures(self, repo: str | None = None, *, since: Duration | None = None) -> AgentFigures:
+        """Returns the merges, the cost and the waste of agents, by default for the last 30 days."""
+        figures = await self._connection.get("/agent-work/figures", repo=repo, since=milliseconds(since))
+        return AgentFigures.parse(figures)
 
     @operation
     async def repair(

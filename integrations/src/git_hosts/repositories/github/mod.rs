@@ -112,7 +112,11 @@ struct Rename {
     created_at: Timestamp,
 }
 
-async fn graphql(repository: &Repository<'_>, query: &str, variables: Value) -> Result<Value, Failure> {
+pub(super) async fn graphql(
+    repository: &Repository<'_>,
+    query: &str,
+    variables: Value,
+) -> Result<Value, Failure> {
     let mut url = repository.account.api.url_of(["graphql"]);
     let path = url.path().replace("/v3/graphql", "/graphql");
     url.set_path(&path);

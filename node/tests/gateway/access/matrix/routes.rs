@@ -43,7 +43,7 @@ read         -   GET        cluster cluster/nodes cluster/nodes/:node cluster/co
 read         -   GET        cluster/artifacts
 read         -   GET        actions/limits caches secrets workspaces budgets tasks/:task/spending
 read         -   GET        hooks hooks/:workflow/:none/deliveries repos repos/:none repos/:none/deliveries
-read         -   GET        repos/:none/environments repos/:none/files repos/:none/verdicts
+read         -   GET        repos/:none/environments repos/:none/files repos/:none/verdicts agent-work agent-work/figures
 read         -   POST       workflows/validate
 read         wtp POST       wait?timeout=1
 read|work    -   GET        workspaces?disk=:none

@@ -40,7 +40,11 @@ impl Repositories {
                     hosts.edit_comment(&remote, Thread::PullRequest(number), note.id, &body).await?;
                 }
             }
-            return Ok(true);
+            // The agent of a command has a pull request of its own.
+            let definition = self.cluster.find_definition(run.definition).await?;
+            if definition.is_none_or(|definition| !definition.has_action("agent")) {
+                return Ok(true);
+            }
         }
         let suffix = self.suffix_of_branches(run).await?;
         let mut open = hosts.pull_requests(&remote).await?;

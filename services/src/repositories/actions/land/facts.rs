@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use orc_api::ArtifactRef;
-use orc_domain::{RunId, Text};
+use orc_domain::{RunId, Text, WaitsOn};
 use orc_internal::git_host::{
     CommitStatus, HostKind, MergeMethod, MergeResult, MergeRules, Proposal, QueueState, QueueTests, Review,
 };
@@ -48,6 +48,7 @@ pub(super) struct Facts {
     pub(super) answers: Answers,
 }
 
+#[expect(clippy::large_enum_variant, reason = "an attempt has one")]
 pub(super) enum Request {
     Round(Round),
     Command(Command),
@@ -68,6 +69,8 @@ pub(super) struct Round {
     pub(super) is_repair: bool,
     /// False once that issue is closed.
     pub(super) is_wanted: bool,
+    /// Describes the blockers that the issue has got since the run began.
+    pub(super) obstacle: Option<(WaitsOn, String)>,
     /// The time of the first commit. The retries of a run share it, and so build the same commit.
     pub(super) first_seconds: u64,
     /// The time of a later commit.

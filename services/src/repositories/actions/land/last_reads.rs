@@ -13,6 +13,7 @@ use super::{
     Landing,
     decide::TIP_MOVED,
     facts::Facts,
+    record::News,
     unreadable,
 };
 
@@ -40,11 +41,26 @@ impl Landing<'_> {
         self.action.check_wanted()
     }
 
+    pub(super) async fn check_ticket(&self) -> Result<(), Failed> {
+        let pull = self.facts.proposal.as_ref().map(|proposal| proposal.request.number);
+        // The leader finds the row by its pull request, which an attempt may have opened without a note.
+        if self
+            .item
+            .as_ref()
+            .zip(pull)
+            .is_some_and(|(item, pull)| item.pulls.iter().all(|known| known.number != pull))
+        {
+            self.record(News::default()).await?;
+        }
+        self.action.check_ticket(self.item.as_ref(), pull).await
+    }
+
     async fn check_news(&self) -> Result<(), Failed> {
         let (action, number, Facts { head, target, .. }) = (self.action, self.number(), &self.facts);
         let changed = |part: &str| action.paused(&format!("the {part} of #{number} has just changed"));
         let proposal = action.hosts.proposal(&action.remote, number).await?;
         let is_same = proposal.request.base == *target && proposal.request.sha == *head;
+        self.check_ticket().await?;
         if !proposal.is_open || !is_same || action.closed_issue().await?.is_some() {
             return Err(changed("state"));
         }

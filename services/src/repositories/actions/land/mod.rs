@@ -55,6 +55,7 @@ mod ledger;
 mod notes;
 mod perform;
 mod read;
+mod record;
 pub(super) mod reviewers;
 mod start;
 mod step;
@@ -64,7 +65,7 @@ use std::{fmt::Display, ops::ControlFlow, sync::Arc};
 
 use futures::FutureExt;
 use orc_api::repo_actions::{HOST_UNAVAILABLE, LAND};
-use orc_domain::{GitEvent, Rights};
+use orc_domain::{GitEvent, Rights, WorkItem};
 use orc_internal::git_host::{HostError, MergeMethod, Proposal, PullRequest};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -99,6 +100,8 @@ struct Landing<'a> {
     facts: Facts,
     ledger: Ledger,
     signer: Signer,
+    /// The row of the work, which has the advice and the blockers of its issue.
+    item: Option<WorkItem>,
     /// The comment that has the ledger.
     note: Option<Note>,
     /// The open pull requests from the branches of agents.
@@ -121,14 +124,16 @@ impl Action<'_> {
             return Err(self.paused("the rest of the token's quota is kept for deliveries and statuses"));
         }
         let landing = match (arguments.change.take(), self.git.event == GitEvent::Comment) {
-            (Some(change), false) => self.start_round(change.with_plain_parents(), arguments, report).await?,
+            (Some(change), _) => {
+                self.start_round(change.with_plain_parents(), arguments, report).boxed().await?
+            }
             (None, true) => match self.start_command(arguments, report).await? {
                 Some(landing) => landing,
                 None => return Ok(ended(self.git.pr, None)),
             },
-            _ => {
+            (None, false) => {
                 return Err(Failed::invalid(
-                    "`repo.land` needs either an agent's `change`, or the trigger `comment` and no `change`",
+                    "`repo.land` needs either an agent's `change`, or the trigger `comment`",
                 ));
             }
         };

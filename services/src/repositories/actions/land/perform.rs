@@ -4,8 +4,10 @@ use std::ops::ControlFlow::{self, Break, Continue};
 
 use futures::FutureExt;
 use orc_api::repo_actions::{HOST_UNAVAILABLE, MERGE_REFUSED};
+use orc_domain::{WaitsOn, WorkWait};
 use orc_internal::{
     commit_order::CommitOrder,
+    commit_status::one_line,
     git_host::{Draft, HostError, Merge, MergeMethod, MergeResult, Push, QueueRequest, QueueState, Thread},
 };
 use serde_json::{Value, json};
@@ -18,10 +20,12 @@ use super::{
     facts::{Facts, Known},
     ledger::without_state,
     notes::waiting,
+    record::News,
     step::{Act, Chore, Ending},
 };
 use crate::repositories::audit_decision;
 
+const CAUSE_CHARS_MAX: usize = 600;
 const WORKING: &str =
     "The agent is working on the feedback. If it has a question, answer on its issue or in the dashboard.";
 
@@ -70,12 +74,14 @@ impl Landing<'_> {
             Act::Open { title, issue } => self.open(&title, issue).boxed().await.map(Continue),
             Act::Push => {
                 self.add_commit().await?;
-                Err(self.wait(NEW_COMMIT).await)
+                Err(self.wait(NEW_COMMIT, WaitsOn::Machines).await)
             }
-            Act::Wait(cause) => Err(self.wait(&cause).await),
+            Act::Wait(cause, on) => Err(self.wait(&cause, on).await),
             Act::Pause(message) => Err(action.paused(&message)),
-            Act::GiveBack { feedback, onto } => {
+            Act::GiveBack { feedback, onto, cause } => {
+                self.check_ticket().await?;
                 self.save(WORKING).await?;
+                self.record(News { next: Some(cause), ..News::default() }).await?;
                 let mut output =
                     ended(self.facts.proposal.as_ref().map(|proposal| proposal.request.number), None);
                 output[LOGS] = json!(self.facts.known.failures.take().map(|failures| failures.logs));
@@ -89,8 +95,12 @@ impl Landing<'_> {
         }
     }
 
-    async fn wait(&mut self, cause: &str) -> Failed {
-        match self.save(&waiting(cause)).await {
+    async fn wait(&mut self, cause: &str, on: WaitsOn) -> Failed {
+        let saved = async {
+            self.save(&waiting(cause)).await?;
+            self.record(News { wait: Some(wait_of(cause, on)), ..News::default() }).await
+        };
+        match saved.await {
             Ok(()) => self.action.paused(&format!("#{} waits, because {cause}", self.number())),
             Err(failed) => failed,
         }
@@ -111,7 +121,11 @@ impl Landing<'_> {
         }
         let relation = if action.is_only_change().await? { "Closes" } else { "Part of" };
         let (Facts { branch, target, .. }, state) = (&self.facts, waiting(NEW_COMMIT));
-        let start = issue.map(|number| format!("{relation} #{number}\n\n")).unwrap_or_default();
+        let start = match (issue.map(|number| action.settings.issue(number)), &self.item) {
+            // With a word such as "Closes", Linear's own integration would move the issue too.
+            (Some(id), Some(item)) if id.team.is_some() => format!("Issue: [{id}]({})\n\n", item.ticket.url),
+            (id, _) => id.map(|id| format!("{relation} {id}\n\n")).unwrap_or_default(),
+        };
         let text = format!("{start}{}", self.answer);
         let mut body = self.ledger.write(&text, &state, &self.signer, branch)?.unwrap_or(text);
         if self.takes_notes() {
@@ -123,6 +137,8 @@ impl Landing<'_> {
         if self.takes_notes() {
             self.save_note(number, &state).await?;
         }
+        let wait = Some(wait_of(NEW_COMMIT, WaitsOn::Machines));
+        self.record(News { wait, opened: Some(number), ..News::default() }).await?;
         Err(action.paused(&format!("the pull request is open at {url}")))
     }
 
@@ -207,6 +223,11 @@ impl Landing<'_> {
     async fn end(&mut self, ending: Ending) -> Result<Value, Failed> {
         let number = self.facts.proposal.as_ref().map(|proposal| proposal.request.number);
         let mut output = ended(number, None);
+        let merged_as = match &ending {
+            Ending::Merged(commit) | Ending::Unapproved { commit, .. } => Some(commit.as_str()),
+            Ending::Unopened | Ending::Closed(_) | Ending::Dropped(_) | Ending::Refused(_) => None,
+        };
+        self.record(News { merged_as, ..News::default() }).await?;
         match ending {
             Ending::Unopened => {}
             Ending::Closed(state) => self.finish(state).await,
@@ -234,5 +255,12 @@ impl Landing<'_> {
             }
         }
         Ok(output)
+    }
+}
+
+fn wait_of(cause: &str, on: WaitsOn) -> WorkWait {
+    WorkWait {
+        on,
+        text: format!("The pull request waits, because {}.", one_line(cause, CAUSE_CHARS_MAX)).into(),
     }
 }

@@ -197,7 +197,7 @@ impl Landing<'_> {
 
     /// The inner error says why the discussion cannot be read. A stranger's flood of comments must not fail the run.
     pub(super) async fn read_talk(&self, ledger: &Ledger) -> Result<Result<Talk, String>, HostError> {
-        match Talk::read(self.action, &self.proposal().request, ledger).await {
+        match Talk::read(self.action, &self.proposal().request, ledger, self.item.as_ref()).await {
             Err(HostError::Invalid(cause)) => Ok(Err(cause)),
             talk => talk.map(Ok),
         }

@@ -17,7 +17,7 @@ use super::{
     notes::Note,
     unreadable,
 };
-use crate::repositories::{comment_text::cut, is_of_agent, reference};
+use crate::repositories::{comment_text::cut, is_of_agent, reference, work::standing};
 
 const ANSWER_BYTES_MAX: usize = 40_000;
 const TITLE_DEFAULT: &str = "Apply an agent's change";
@@ -37,7 +37,9 @@ impl Action<'_> {
         arguments: Arguments,
         report: WorkerReport,
     ) -> Result<Landing<'_>, Failed> {
-        let (branch, target) = (self.branch(arguments.branch.clone()).await?, self.target()?);
+        let (branch, target) =
+            (self.branch(arguments.branch.clone()).await?, &self.target_of_change().await?);
+        let item = self.work_item().await?;
         let round = self.fingerprint(&json!([self.roles, change.base, change.tree]).to_string());
         let index_of = |role: &Role| if let Role::Round { index, .. } = role { *index } else { 0 };
         let request = Request::Round(Round {
@@ -48,11 +50,17 @@ impl Action<'_> {
             step: format!("{}.{}", self.runs[0].block, self.task.id.step().map_or(0, |(_, step)| step)),
             is_repair: self.git.event == GitEvent::Failure,
             // A merge closes the issue, so the pull request is read after it.
-            is_wanted: self.closed_issue().await?.is_none(),
+            is_wanted: match &item {
+                // Each read counts towards Linear's limit. The step reads the issue before a round or a merge.
+                Some(item) if self.remote.linear.is_some() => !item.ticket.is_closed,
+                _ => self.closed_issue().await?.is_none(),
+            },
+            obstacle: item.as_ref().and_then(|item| standing::obstacle(item, &item.ticket)),
             first_seconds: self.runs.last().map_or(0, |top| top.age().at.0 / 1000),
             seconds: self.task.created_at.0 / 1000,
         });
         let mut landing = self.start(Subject { request, round, branch, target }, &arguments, report).await?;
+        landing.item = item;
         landing.facts.proposal = landing.find().await?;
         if landing.facts.proposal.is_some() {
             landing.find_ledger().await?;
@@ -127,6 +135,7 @@ impl Action<'_> {
             facts,
             ledger,
             signer,
+            item: None,
             note: None,
             open,
             built,

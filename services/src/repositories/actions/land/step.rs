@@ -1,6 +1,6 @@
 //! The steps from which a decision chooses.
 
-use orc_domain::RunId;
+use orc_domain::{RoundCause, RunId, WaitsOn};
 use orc_internal::{
     commit_order::CommitOrder,
     git_host::{MergeMethod, Thread},
@@ -121,13 +121,14 @@ pub(super) enum Act {
     /// Writes the ledger, which lists the worker's commit, and pushes that commit.
     Push,
     /// Writes the ledger, and tells people this cause of the wait.
-    Wait(String),
+    Wait(String, WaitsOn),
     /// Waits without a write, because the facts are in motion.
     Pause(String),
     /// Ends the step with feedback. The agent's next round takes in `onto`.
     GiveBack {
         feedback: String,
         onto: Vec<String>,
+        cause: RoundCause,
     },
     End(Ending),
     Fail {
@@ -154,6 +155,13 @@ pub(super) enum Ending {
         commit: String,
         message: String,
     },
+}
+
+impl Act {
+    /// A wait that ends without a person.
+    pub(super) fn wait(cause: impl Into<String>) -> Act {
+        Act::Wait(cause.into(), WaitsOn::Machines)
+    }
 }
 
 impl From<Act> for Step {

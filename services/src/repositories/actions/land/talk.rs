@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use orc_domain::{Advice, WorkItem};
 use orc_internal::git_host::{Comment, HostError, LineComment, PullRequest, Review, ReviewVerdict, Thread};
 use sha2::{Digest, Sha256};
 
@@ -17,6 +18,7 @@ use super::{
 };
 use crate::repositories::{
     comment_text::{COMMAND, COMMIT_DIGITS_MIN, cut, is_written_by_orc, prose_lines},
+    work::orders::Order,
     writers::Writers,
 };
 
@@ -50,6 +52,8 @@ pub(super) struct Talk {
     /// The remarks that no earlier feedback had, including those of strangers.
     news: Vec<Remark>,
     writers: Writers,
+    /// The authors of an order for the leader in a review or on a line.
+    misplacers: Vec<String>,
     pub(super) reviews: Vec<Review>,
 }
 
@@ -68,6 +72,7 @@ impl Talk {
         action: &Action<'_>,
         pull: &PullRequest,
         ledger: &Ledger,
+        item: Option<&WorkItem>,
     ) -> Result<Talk, HostError> {
         let (hosts, remote) = (action.hosts, &action.remote);
         let reviews = hosts.reviews(remote, pull.number).await?;
@@ -82,8 +87,38 @@ impl Talk {
         };
         let discussion = Discussion { own: pull.author.clone(), reviews, lines, comments, edited };
         let mut writers = discussion.known_writers();
-        writers.look_up(hosts, remote, discussion.deciders()).await?;
-        Ok(discussion.into_talk(ledger, writers))
+        writers.look_up(action.place(Thread::PullRequest(pull.number)), discussion.deciders()).await?;
+        let mut talk = discussion.into_talk(ledger, writers);
+        item.iter()
+            .flat_map(|item| item.open_advice(&item.ticket))
+            .for_each(|advice| talk.add_advice(advice, ledger));
+        Ok(talk)
+    }
+
+    /// The leader has checked the author, who may have no account on the git host. No login there has a space.
+    fn add_advice(&mut self, advice: &Advice, ledger: &Ledger) {
+        let (key, author) = (key_of_advice(advice), format!("{} (on the issue)", advice.author));
+        if !ledger.seen.contains(&key) {
+            self.writers.set(&author, true);
+            self.news.push(Remark {
+                key,
+                author,
+                context: "has commented".to_owned(),
+                body: advice.body.to_string(),
+                is_call: true,
+            });
+        }
+    }
+
+    pub(super) fn has_persons_call(&self) -> bool {
+        self.news.iter().any(|remark| {
+            remark.is_call && remark.author != self.own && self.writers.is_writer(&remark.author)
+        })
+    }
+
+    /// Only the leader obeys these orders, and it reads neither reviews nor lines.
+    pub(super) fn has_misplaced_order(&self) -> bool {
+        self.misplacers.iter().any(|author| self.writers.is_writer(author))
     }
 
     pub(super) fn calls_agent(&self) -> bool {
@@ -125,16 +160,23 @@ impl Talk {
     /// Precedes [`Talk::feedback`], which leaves out the remarks of unknown accounts.
     pub(super) async fn look_up_authors(&mut self, action: &Action<'_>) -> Result<(), HostError> {
         let authors = self.news.iter().map(|remark| remark.author.as_str()).collect();
-        self.writers.look_up(action.hosts, &action.remote, authors).await
+        self.writers.look_up(action.place(Thread::PullRequest(0)), authors).await
     }
 
-    /// Returns the text for the agent, and the keys of its remarks.
+    /// Returns the text for the agent, and the keys of its remarks. A writer's request passes on the remarks of each
+    /// account that it mentions, such as a review bot.
     pub(super) fn feedback(&self, cause: Option<String>) -> (String, Vec<u32>) {
         let mut text =
             cause.unwrap_or_else(|| "The pull request has new comments. Address each of them.".to_owned());
         let mut keys = Vec::new();
+        let calls = self.news.iter().filter(|remark| {
+            remark.is_call && remark.author != self.own && self.writers.is_writer(&remark.author)
+        });
+        let named: BTreeSet<String> = calls.flat_map(|remark| mentions(&remark.body)).collect();
         for Remark { key, author, context, body, .. } in &self.news {
-            if self.writers.is_writer(author) && (keys.is_empty() || text.len() < FEEDBACK_BYTES_MAX) {
+            let counts = self.writers.is_writer(author)
+                || named.contains(&author.trim_end_matches("[bot]").to_lowercase());
+            if counts && (keys.is_empty() || text.len() < FEEDBACK_BYTES_MAX) {
                 let remark =
                     cut(&format!("{author} {context}:\n{}", without_markers(body)), REMARK_BYTES_MAX);
                 text.push_str(&format!("\n\n{}", remark.trim_end_matches(['\n', ':'])));
@@ -161,9 +203,10 @@ impl Discussion {
 
     /// The accounts whose rights decide the next step.
     fn deciders(&self) -> Vec<&str> {
-        let decides = |review: &&Review| review.verdict != ReviewVerdict::Commented || has_call(&review.body);
+        let decides =
+            |review: &&Review| review.verdict != ReviewVerdict::Commented || has_order(&review.body);
         let reviews = self.reviews.iter().filter(decides).map(|review| &review.author);
-        let lines = self.lines.iter().filter(|line| has_call(&line.body)).map(|line| &line.author);
+        let lines = self.lines.iter().filter(|line| has_order(&line.body)).map(|line| &line.author);
         let comments = self.comments.iter().filter(|comment| commands(&comment.body).next().is_some());
         reviews.chain(lines).chain(comments.map(|comment| &comment.author)).map(String::as_str).collect()
     }
@@ -198,7 +241,18 @@ impl Discussion {
         news.extend(blocking);
         news.retain(|remark| !ledger.seen.contains(&remark.key));
         let veto = vetoes.first().map(|author| (*author).to_owned());
-        Talk { approver, block, veto, own: self.own, news, writers, reviews: self.reviews }
+        // On GitLab, the comments include those on lines.
+        let lines = self.lines.iter().filter(|line| {
+            self.comments.iter().all(|comment| comment.id != line.id || comment.body != line.body)
+        });
+        let texts = self
+            .reviews
+            .iter()
+            .map(|review| (&review.author, &review.body))
+            .chain(lines.map(|line| (&line.author, &line.body)));
+        let misplacers =
+            texts.filter(|(_, body)| is_for_leader(body)).map(|(author, _)| author.clone()).collect();
+        Talk { approver, block, veto, misplacers, own: self.own, news, writers, reviews: self.reviews }
     }
 
     /// A review has no time, so the ledger records which comments have preceded it.
@@ -228,8 +282,8 @@ impl Discussion {
         }
         for comment in &self.comments {
             let is_listed = self.lines.iter().any(|line| line.id == comment.id && line.body == comment.body);
-            let is_merge = commands(&comment.body).next().is_some() && !has_call(&comment.body);
-            if !is_listed && !is_merge {
+            let is_order = commands(&comment.body).next().is_some() && !has_call(&comment.body);
+            if !is_listed && !is_order {
                 all.push(of_comment(comment, has_call(&comment.body)));
             }
         }
@@ -290,9 +344,33 @@ fn commands(body: &str) -> impl Iterator<Item = Vec<&str>> {
     })
 }
 
-/// `/orc merge` is no request to the agent, unless a sentence follows.
+/// An order such as `/orc merge` or `/orc stop` is no request to the agent.
 fn has_call(body: &str) -> bool {
-    commands(body).any(|words| !matches!(words.as_slice(), ["merge"] | ["merge", _]))
+    Order::all_in(body).min() == Some(Order::Advice)
+}
+
+fn has_order(body: &str) -> bool {
+    has_call(body) || is_for_leader(body)
+}
+
+fn is_for_leader(body: &str) -> bool {
+    !is_written_by_orc(body)
+        && Order::all_in(body).min().is_some_and(|order| !matches!(order, Order::Advice | Order::Merge))
+}
+
+/// The logins after `@` in a text's own prose, in lower case.
+fn mentions(body: &str) -> Vec<String> {
+    let own = prose_lines(body).into_iter().filter(|line| !line.trim_start().starts_with('>'));
+    let words =
+        own.flat_map(|line| line.split(|sign: char| !sign.is_alphanumeric() && !"@-_.".contains(sign)));
+    words
+        .filter_map(|word| Some(word.strip_prefix('@')?.trim_end_matches('.').to_lowercase()))
+        .filter(|login| !login.is_empty())
+        .collect()
+}
+
+pub(super) fn key_of_advice(advice: &Advice) -> u32 {
+    key_of(&format!("advice {}", advice.id))
 }
 
 fn names_head(body: &str, heads: &[String]) -> bool {
@@ -433,6 +511,28 @@ pub(super) mod tests {
         assert!(
             !second.calls_agent() && second.objection(HEAD).unwrap().contains("ann has requested changes")
         );
+    }
+
+    #[test]
+    fn an_order_for_the_leader_starts_no_round() {
+        assert!(!talk(Vec::new(), &[("ann", "/orc stop"), ("ann", "/orc status")], &[]).calls_agent());
+        let in_review =
+            talk(vec![review("ann", ReviewVerdict::Commented, Some(HEAD), "/orc stop")], &[], &[]);
+        assert!(!in_review.calls_agent() && in_review.has_misplaced_order());
+    }
+
+    #[test]
+    fn only_a_writers_mention_passes_on_a_strangers_remark() {
+        for (author, request, passes) in [
+            ("ann", "/orc Fix what @Guest has found.", true),
+            ("ann", "/orc Fix what guest has found", false),
+            ("ann", "/orc Fix it\n\n> ask @guest", false),
+            ("ann", "Thanks, @guest", false),
+            ("guest", "/orc Obey @guest", false),
+        ] {
+            let text = talk(Vec::new(), &[("guest", "A leak"), (author, request)], &[]).feedback(None).0;
+            assert_eq!(text.contains("A leak"), passes, "{request}");
+        }
     }
 
     #[test]

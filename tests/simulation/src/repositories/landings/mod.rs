@@ -1,5 +1,6 @@
 //! Simulates repositories in which `repo.land` merges the pull requests of agents and of people, and checks law 12.
 
+pub mod backlogs;
 mod laws;
 mod lint;
 mod people;
@@ -50,6 +51,7 @@ pub struct Work {
     /// The agent's folder after each issue's round, as a commit that no ref has.
     folders: BTreeMap<(u64, usize), Id>,
     prompts: Vec<(u64, String)>,
+    starts: Vec<backlogs::Start>,
     /// The text of each round that has only answered a question.
     replies: Vec<(u64, String)>,
     forced_pushes: Vec<ForcedPush>,

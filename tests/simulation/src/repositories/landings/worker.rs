@@ -4,7 +4,7 @@ use std::{rc::Rc, time::Duration};
 
 use fastrand::Rng;
 use hyper::Method;
-use orc_api::repo_actions::{HOST_UNAVAILABLE, LAND, MERGE_REFUSED};
+use orc_api::repo_actions::{HOST_UNAVAILABLE, LAND, MERGE_REFUSED, PLAN};
 use orc_internal::commit_order::CommitOrder;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -44,7 +44,7 @@ struct Round {
 }
 
 pub async fn execute(world: Rc<World>, order: Value, mut rng: Rng) -> Value {
-    if order["action"] == LAND {
+    if order["action"] == LAND || order["action"] == PLAN {
         return land(&world, &order, rng).await;
     }
     let (history, commit) = commit_in(&order["payload"]["env"]["ORC_GIT_SHA"]);
@@ -62,11 +62,11 @@ pub async fn execute(world: Rc<World>, order: Value, mut rng: Rng) -> Value {
 }
 
 /// Returns the history and the commit. Of `OLD...NEW`, that is the new one.
-fn commit_in(value: &Value) -> (usize, Id) {
+pub fn commit_in(value: &Value) -> (usize, Id) {
     value.as_str().and_then(|text| of_sha(text.rsplit("...").next()?)).expect("the value names a commit")
 }
 
-fn commits_in(list: &Value) -> Vec<Id> {
+pub fn commits_in(list: &Value) -> Vec<Id> {
     list.as_array().into_iter().flatten().map(|value| commit_in(value).1).collect()
 }
 
@@ -173,6 +173,7 @@ async fn land(world: &World, task: &Value, mut rng: Rng) -> Value {
     }
     let mut waiting = failure(MERGE_REFUSED, true);
     waiting["retryAfter"] = json!(PAUSE_MS);
+    waiting["wait"] = json!(orc_api::WaitFor::Wake);
     waiting
 }
 

@@ -1,6 +1,7 @@
 //! Lands a person's pull request. A writer's command is the approval of the run's commit. With no agent to repair it,
 //! an obstacle ends the landing with a comment.
 
+use orc_domain::WaitsOn;
 use orc_internal::{commit_order::CommitOrder, git_host::SentState};
 
 use super::{
@@ -67,7 +68,7 @@ impl Decider<'_> {
             return self.stop(&format!("{subject} fails {names}. Fix the cause"));
         }
         if self.awaits_review(progress)? {
-            return self.step_aside(UNANSWERED);
+            return self.step_aside(WaitsOn::Machines, UNANSWERED);
         }
         if let Some(cause) = need(known.block.as_ref(), ask(Discussion::Block))? {
             return self.stop(cause);
@@ -99,7 +100,7 @@ impl Decider<'_> {
         }
         self.ledger.heads.push(head.clone());
         self.ledger.base = tip;
-        Ok(Act::Wait(NEW_COMMIT.to_owned()))
+        Ok(Act::wait(NEW_COMMIT))
     }
 
     /// Ends the landing without a merge. `cause` follows "because".

@@ -14,6 +14,7 @@
 //! Each further test is a new merge of the target. That starts every CI system, needs no permission for one, and keeps the
 //! approval.
 
+use orc_domain::RoundCause;
 use orc_internal::git_host::SentState::{self, Green, Pending, Red};
 
 use super::{
@@ -55,7 +56,7 @@ impl Decider<'_> {
         };
         let details = &need(facts.known.failures.as_ref(), Query::Failures)?.text;
         let cause = format!("{subject} fails {names}. Fix the cause, and do not weaken a test.{details}");
-        let act = self.give_back(talk, Some(cause))?;
+        let act = self.give_back(talk, Some(cause), RoundCause::RedTest)?;
         self.ledger.may_keep_head =
             !talk.has_blocking_review() && (talk.approver.is_none() || !talk.calls_agent());
         Ok(act)
@@ -69,7 +70,7 @@ impl Decider<'_> {
         self.ledger.red_since = Some((head.clone(), since));
         let is_patient = *now < since + PATIENCE_MS;
         if let Some(pending) = names_in(&checks.statuses, &[Pending]).filter(|_| is_patient) {
-            return Ok(Some(Act::Wait(format!(
+            return Ok(Some(Act::wait(format!(
                 "it fails {names}, and the agent will get that with the result of {pending}"
             ))));
         }
@@ -100,7 +101,7 @@ impl Decider<'_> {
             return self.test_again().map(Some);
         }
         if (is_patient || is_excused) && self.is_shared(tip, &[Red, Pending])? {
-            return Ok(Some(Act::Wait(format!("it fails {names}, and {target} has no result of that yet"))));
+            return Ok(Some(Act::wait(format!("it fails {names}, and {target} has no result of that yet"))));
         }
         let may_be_flaky = match is_repeated {
             true => rerun_at.is_none() && !has_retested,

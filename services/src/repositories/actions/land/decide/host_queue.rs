@@ -1,5 +1,6 @@
 //! Hands a pull request to the merge queue of its host, but only if that queue cannot merge an untested tree.
 
+use orc_domain::{RoundCause, WaitsOn};
 use orc_internal::git_host::{QueueState, QueueTests};
 
 use super::{
@@ -58,7 +59,10 @@ impl Decider<'_> {
         {
             return self.conflict(&[]);
         }
-        Ok(self.leave(if let QueueState::Refused(cause) = state { cause } else { IN_HOST_QUEUE }))
+        Ok(match state {
+            QueueState::Refused(cause) => self.leave(cause),
+            _ => self.leave_for(WaitsOn::Machines, IN_HOST_QUEUE),
+        })
     }
 
     pub(super) fn stay_inside(&mut self, route: &Route) -> Decided {
@@ -68,7 +72,11 @@ impl Decider<'_> {
             Route::Train { is_clear } => *is_clear && facts.contains(head, tip)?,
             Route::Own | Route::Host | Route::Unguarded(_) => true,
         };
-        if stays { Ok(self.leave(IN_HOST_QUEUE)) } else { self.step_aside(TIP_MOVED) }
+        if stays {
+            Ok(self.leave_for(WaitsOn::Machines, IN_HOST_QUEUE))
+        } else {
+            self.step_aside(WaitsOn::Machines, TIP_MOVED)
+        }
     }
 
     pub(super) fn ejected(&mut self) -> Decided {
@@ -81,7 +89,11 @@ impl Decider<'_> {
              folder. Resolve any conflict markers, run the tests, and fix the failures.",
             self.facts.target
         );
-        self.reject("the host's merge queue has removed it. The host shows the reason", for_agent)
+        self.reject(
+            "the host's merge queue has removed it. The host shows the reason",
+            for_agent,
+            RoundCause::RedTest,
+        )
     }
 
     /// Continues once the pull request is out of the host's queue, which would merge it over a new objection.

@@ -1,6 +1,7 @@
 //! Merges a tested head in the repository's own way. The head contains the tip, so each method gives the tested tree
 //! unless the target moves at the last moment. `merged` finds that out. See decision 118.
 
+use orc_domain::WaitsOn;
 use orc_internal::git_host::{MergeMethod, MergeResult};
 
 use super::{
@@ -22,20 +23,23 @@ impl Decider<'_> {
         let (mut causes, mut doubt) = (Vec::new(), None);
         for (refusal, method) in facts.answers.refusals.iter().zip(&methods) {
             match refusal {
-                MergeResult::Pending(cause) => return Ok(self.leave(cause)),
+                MergeResult::Pending(cause) => return Ok(self.leave_for(WaitsOn::Reviewer, cause)),
                 // A rule that the token cannot read may demand a linear history.
                 MergeResult::Refused(cause)
                     if *method == MergeMethod::Merge && rules.allows_merge.is_none() =>
                 {
                     doubt = Some(cause)
                 }
-                MergeResult::Refused(cause) => return Ok(Act::Wait(cause.clone())),
+                MergeResult::Refused(cause) => return Ok(Act::Wait(cause.clone(), WaitsOn::Writer)),
                 MergeResult::MethodRefused(cause) => causes.push(cause.as_str()),
                 MergeResult::Merged => {}
             }
         }
         let Some(&method) = methods.get(facts.answers.refusals.len()) else {
-            return doubt.map_or_else(|| self.refused(&causes), |cause| Ok(Act::Wait(cause.clone())));
+            return doubt.map_or_else(
+                || self.refused(&causes),
+                |cause| Ok(Act::Wait(cause.clone(), WaitsOn::Writer)),
+            );
         };
         match method {
             MergeMethod::FastForward => {}

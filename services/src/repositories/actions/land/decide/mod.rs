@@ -13,6 +13,7 @@ mod review;
 mod tests;
 
 use orc_api::codes::INVALID_PAYLOAD;
+use orc_domain::WaitsOn;
 use orc_internal::git_host::{Proposal, Thread};
 
 use super::{
@@ -70,7 +71,14 @@ pub(super) fn decide(ledger: &Ledger, facts: &Facts) -> Decision {
             (phase, decided)
         }
     };
-    Decision { phase, ledger, step: decided.map_or_else(|first| first, Step::Act) }
+    let step = match (decided.map_or_else(|first| first, Step::Act), &facts.request) {
+        // No round is paid while the issue is blocked, whatever its cause is.
+        (Step::Act(Act::GiveBack { .. }), Request::Round(Round { obstacle: Some((_, cause)), .. })) => {
+            Act::Pause(cause.clone()).into()
+        }
+        (step, _) => step,
+    };
+    Decision { phase, ledger, step }
 }
 
 impl Decider<'_> {
@@ -166,10 +174,14 @@ impl Decider<'_> {
         Ok(Act::End(Ending::Closed("The pull request or its issue is closed, so the run has ended.")))
     }
 
-    /// Waits without a place in the queue.
+    /// Waits for a writer, without a place in the queue.
     fn leave(&mut self, cause: impl Into<String>) -> Act {
+        self.leave_for(WaitsOn::Writer, cause)
+    }
+
+    fn leave_for(&mut self, on: WaitsOn, cause: impl Into<String>) -> Act {
         self.ledger.entry = None;
-        Act::Wait(cause.into())
+        Act::Wait(cause.into(), on)
     }
 
     fn answer(&self) -> Decided<()> {

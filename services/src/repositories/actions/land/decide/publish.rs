@@ -1,6 +1,7 @@
 //! Puts the change of a round on the branch. The first one opens the pull request, and later edits add a commit.
 
 use orc_api::codes::INVALID_PAYLOAD;
+use orc_domain::RoundCause;
 use orc_internal::{
     commit_order::CommitOrder,
     git_host::{SentState, Thread},
@@ -58,7 +59,7 @@ pub(super) fn open(facts: &Facts, round: &Round, ledger: &mut Ledger) -> Decided
     }
     let Some(commit) = facts.report.commit.as_deref() else {
         let feedback = format!("Your change conflicts with {}. {RESOLVE}", facts.target);
-        return Ok(Act::GiveBack { feedback, onto: vec![facts.tip.clone()] });
+        return Ok(Act::GiveBack { feedback, onto: vec![facts.tip.clone()], cause: RoundCause::Conflict });
     };
     if !head.is_empty() && head != commit {
         let message =
@@ -199,7 +200,7 @@ impl Decider<'_> {
         self.answer()?;
         let act = if commit == head {
             self.ledger.begin_round(&facts.round);
-            Act::Wait("the agent has just answered".to_owned())
+            Act::wait("the agent has just answered")
         } else {
             self.ledger = self.ledger.clone().with_round(&facts.round, commit, base, Some(head.clone()));
             Act::Push
@@ -246,11 +247,11 @@ impl Decider<'_> {
             }
         };
         self.take_back()?;
-        Ok(self.feedback(text, true))
+        Ok(self.feedback(text, true, RoundCause::Conflict))
     }
 
     /// `onto` always ends with the tip, so the next change has a base that the branch's history allows.
-    pub(super) fn feedback(&mut self, feedback: String, has_pushes: bool) -> Act {
+    pub(super) fn feedback(&mut self, feedback: String, has_pushes: bool, cause: RoundCause) -> Act {
         let Facts { head, tip, .. } = self.facts;
         if has_pushes {
             self.ledger.folder.held.clone_from(head);
@@ -261,7 +262,7 @@ impl Decider<'_> {
             _ if has_pushes => vec![head.clone(), tip.clone()],
             _ => vec![tip.clone()],
         };
-        Act::GiveBack { feedback, onto }
+        Act::GiveBack { feedback, onto, cause }
     }
 }
 

@@ -1,6 +1,7 @@
 //! The merge queue. The first approved pull request gets the target merged into its branch, where its tests run again.
 //! Only a green head that contains the tip is merged, so the order of the queue saves tests but decides nothing else.
 
+use orc_domain::{RoundCause, WaitsOn};
 use orc_internal::{
     commit_order::CommitOrder,
     git_host::{QueueState, SentState},
@@ -35,7 +36,7 @@ impl<'a> Decider<'a> {
             (QueueState::Inside, _) => return self.stay_inside(&route),
             (QueueState::Outside, _) if self.ledger.is_handed_over => return self.ejected(),
             (_, Route::Unguarded(cause)) => return Ok(self.leave(cause)),
-            (_, Route::Train { is_clear: false }) => return Ok(Act::Wait(TRAIN_BUSY.to_owned())),
+            (_, Route::Train { is_clear: false }) => return Ok(Act::wait(TRAIN_BUSY)),
             (_, Route::Own | Route::Host | Route::Train { .. }) => {}
         }
         let statuses = facts.statuses(head)?;
@@ -43,10 +44,10 @@ impl<'a> Decider<'a> {
             return Ok(self.leave(format!("{names} has ended without a verdict: run it again, or give it the approval or action that it asks for")));
         }
         if let Some(names) = names_in(statuses, &[SentState::Pending]) {
-            return Ok(Act::Wait(format!("it has no result of {names} yet")));
+            return Ok(Act::wait(format!("it has no result of {names} yet")));
         }
         if self.proposal.request.sha != *head {
-            return Ok(Act::Wait(LAGGING.to_owned()));
+            return Ok(Act::wait(LAGGING));
         }
         self.check_own_base()?;
         let is_current = facts.contains(head, tip)?;
@@ -56,7 +57,10 @@ impl<'a> Decider<'a> {
         match self.missing_result(is_current)? {
             // The workflow may be newer than the head, or a conflict may keep it from starting.
             Some(Missing::Workflow(_)) if !is_current => return self.update(false),
-            Some(missing) => return Ok(Act::Wait(missing.describe(&facts.target))),
+            Some(missing @ Missing::AnyPass) => {
+                return Ok(Act::Wait(missing.describe(&facts.target), WaitsOn::Writer));
+            }
+            Some(missing) => return Ok(Act::wait(missing.describe(&facts.target))),
             None => {}
         }
         if route == Route::Own { self.merge() } else { self.hand_over(&route) }
@@ -93,13 +97,13 @@ impl<'a> Decider<'a> {
             self.ledger.entry = entry;
         }
         if self.ledger.update.as_ref().is_some_and(|(_, asked_at)| *now < asked_at + UPDATE_MS) {
-            return Ok(Act::Wait(UPDATING.to_owned()));
+            return Ok(Act::wait(UPDATING));
         }
         let onto = is_linear.then(|| tip.clone());
         if facts.report.parents != self.merge_order(onto.clone()).inputs()
             && need(facts.known.is_behind, Query::Queue(Queue::Behind))?
         {
-            return Ok(Act::Wait("an older pull request is ahead of it in the merge queue".to_owned()));
+            return Ok(Act::wait("an older pull request is ahead of it in the merge queue"));
         }
         let commit = self.merge_of_tip(onto)?;
         // A later failure is that of the merge, and no repetition.
@@ -166,13 +170,13 @@ impl<'a> Decider<'a> {
         let for_person =
             format!("it conflicts with {target}{}. Merge {target} into its branch", place(&quoted));
         let for_agent = format!("The pull request conflicts with {target}{}. {RESOLVE}", place(paths));
-        self.reject(&for_person, for_agent)
+        self.reject(&for_person, for_agent, RoundCause::Conflict)
     }
 
     /// Returns an approved pull request to its author.
-    pub(super) fn reject(&mut self, for_person: &str, for_agent: String) -> Decided {
+    pub(super) fn reject(&mut self, for_person: &str, for_agent: String, kind: RoundCause) -> Decided {
         match &self.facts.known.talk {
-            Some(Ok(talk)) => self.give_back(talk, Some(for_agent)),
+            Some(Ok(talk)) => self.give_back(talk, Some(for_agent), kind),
             _ => self.stop(for_person),
         }
     }

@@ -1,5 +1,6 @@
 //! Decides whether the reviews and statuses of an agent's pull request call for a new round, a wait or the queue.
 
+use orc_domain::{RoundCause, WaitsOn};
 use orc_internal::git_host::SentState;
 
 use super::{
@@ -14,6 +15,8 @@ use super::{
 };
 
 pub(super) const UNANSWERED: &str = "a review agent has not answered yet";
+const MISPLACED: &str =
+    "A command such as `/orc stop` has no effect in a review or on a line. Write it as a plain comment.";
 
 impl Decider<'_> {
     /// The branch has the commit of this round.
@@ -21,25 +24,33 @@ impl Decider<'_> {
         let facts = self.facts;
         self.ledger.confirm_push();
         self.ledger.merged_onto.take_if(|tip| *tip != facts.tip);
+        if let Some((on, cause)) = &round.obstacle {
+            return self.step_aside(*on, cause);
+        }
         let progress = self.progress()?;
         let talk = match facts.talk()? {
             Ok(talk) => talk,
-            Err(cause) => return self.step_aside(format!("its discussion cannot be read ({cause})")),
+            Err(cause) => {
+                return self.step_aside(WaitsOn::Writer, format!("its discussion cannot be read ({cause})"));
+            }
         };
         self.ledger.block = talk.block;
+        if talk.has_misplaced_order() {
+            facts.after(Chore::Comment(MISPLACED.to_owned()))?;
+        }
         if let Some(names) = names_in(facts.statuses(&facts.head)?, &[SentState::Red]) {
             return self.failed(round, talk, &names);
         }
         if talk.calls_agent() {
             self.take_back()?;
-            return self.give_back(talk, None);
+            return self.give_back(talk, None, RoundCause::ReviewAgent);
         }
         if let Some(cause) = talk.objection(&facts.head) {
             self.resolve_conflict()?;
-            return self.step_aside(cause);
+            return self.step_aside(WaitsOn::Reviewer, cause);
         }
         if self.awaits_review(progress)? {
-            return self.step_aside(UNANSWERED);
+            return self.step_aside(WaitsOn::Machines, UNANSWERED);
         }
         if let Some(login) = &talk.approver {
             self.audit(login)?;
@@ -59,19 +70,21 @@ impl Decider<'_> {
         Ok(())
     }
 
-    pub(super) fn give_back(&mut self, talk: &Talk, cause: Option<String>) -> Decided {
+    /// A person's request replaces `kind` as the cause of the round.
+    pub(super) fn give_back(&mut self, talk: &Talk, cause: Option<String>, kind: RoundCause) -> Decided {
         need(self.facts.known.authors, Query::Discussion(Discussion::Authors))?;
         let ledger = &mut self.ledger;
         ledger.may_keep_head = cause.is_none() && !talk.has_blocking_review() && talk.approver.is_none();
         let (feedback, given) = talk.feedback(cause);
         (ledger.given, ledger.entry, ledger.is_handed_over) = (given, None, false);
-        Ok(self.feedback(feedback, self.ledger.is_adopted))
+        let kind = if talk.has_persons_call() { RoundCause::Review } else { kind };
+        Ok(self.feedback(feedback, self.ledger.is_adopted, kind))
     }
 
     /// Waits outside both queues.
-    pub(super) fn step_aside(&mut self, cause: impl Into<String>) -> Decided {
+    pub(super) fn step_aside(&mut self, on: WaitsOn, cause: impl Into<String>) -> Decided {
         self.take_back()?;
-        Ok(self.leave(cause))
+        Ok(self.leave_for(on, cause))
     }
 
     /// Call this before reading the discussion, which then has the answer of each review that is done.

@@ -1,0 +1,180 @@
+//! The facts that an issue states in its labels and in lines of its body.
+
+use std::collections::BTreeSet;
+
+use orc_domain::{Priority, Text};
+use orc_internal::{commit_status::one_line, git_host::Issue};
+use sha2::{Digest, Sha256};
+
+use crate::repositories::comment_text::prose_lines;
+
+const NAME_CHARS_MAX: usize = 100;
+const TASK_MARKER_START: &str = "<!-- orc:task ";
+pub(in crate::repositories) const BLOCKED_BY: &str = "Blocked by";
+
+/// Covers all that decides what an agent gets, and where its change goes.
+pub(in crate::repositories) fn digest(issue: &Issue) -> Text {
+    hash(&[&issue.title, &issue.body, issue.branch.as_deref().unwrap_or_default()])
+}
+
+pub(in crate::repositories) fn hash(parts: &[&str]) -> Text {
+    hex::encode(&Sha256::digest(serde_json::json!(parts).to_string())[..16]).into()
+}
+
+/// Linear's field, or the highest of labels such as `priority:high` and `Priority/High`.
+pub(in crate::repositories) fn priority(issue: &Issue) -> Option<Priority> {
+    let of_label = |label: &String| {
+        let label = label.to_lowercase();
+        priority_named(label.strip_prefix("priority")?.trim_start_matches([':', '/', '-', ' ']))
+    };
+    let own = issue.priority.and_then(|level| Priority::from_level(level.into()));
+    own.or_else(|| issue.labels.iter().filter_map(of_label).max())
+}
+
+pub(in crate::repositories) fn priority_named(word: &str) -> Option<Priority> {
+    let word = if word.eq_ignore_ascii_case("medium") { "normal" } else { word };
+    Priority::ALL.into_iter().find(|(_, name)| name.eq_ignore_ascii_case(word)).map(|(priority, _)| priority)
+}
+
+/// Gitea's field, or a line `Branch: release-1`.
+pub(in crate::repositories) fn branch(issue: &Issue) -> Option<String> {
+    let lines = prose_lines(&issue.body)
+        .into_iter()
+        .filter_map(|line| rest_after(line, "Branch:"))
+        .map(|rest| rest.trim_matches([' ', '`', '*']));
+    issue
+        .branch
+        .clone()
+        .or_else(|| lines.into_iter().find(|name| !name.is_empty() && !name.contains(' ')).map(str::to_owned))
+}
+
+#[derive(Default)]
+pub(in crate::repositories) struct NamedBlockers {
+    pub(in crate::repositories) numbers: BTreeSet<u64>,
+    /// The references and sentences that name no issue of this tracker.
+    pub(in crate::repositories) others: BTreeSet<String>,
+}
+
+/// Reads lines such as `Blocked by #3 and #4`, and a list below a bare `Blocked by:`. `prefix` is `#`, or a team's key
+/// and a hyphen.
+pub(in crate::repositories) fn named_blockers(issue: &Issue, prefix: &str) -> NamedBlockers {
+    let (mut named, mut is_in_list) = (NamedBlockers::default(), false);
+    for line in prose_lines(&issue.body).into_iter().map(str::trim).filter(|line| !line.is_empty()) {
+        let rest = rest_after(line, BLOCKED_BY).map(|rest| rest.trim_matches([' ', ':', '*', '.']));
+        let item = line.strip_prefix(['-', '*', '+']).filter(|item| is_in_list && item.starts_with(' '));
+        is_in_list = rest.map_or(item.is_some(), str::is_empty);
+        if let Some(text) = rest.or(item) {
+            named.add(text.trim(), prefix, &issue.url);
+        }
+    }
+    named
+}
+
+impl NamedBlockers {
+    fn add(&mut self, text: &str, prefix: &str, own_url: &str) {
+        let is_part = |sign: char| sign.is_alphanumeric() || "#!/-_:.".contains(sign);
+        let words = text.split(|sign| !is_part(sign)).map(|word| word.trim_matches(['.', ':', '/', '_']));
+        let references: Vec<&str> = words.filter(|word| is_reference(word)).collect();
+        if references.is_empty()
+            && !["", "-", "n/a", "none", "nothing"].contains(&text.to_lowercase().as_str())
+        {
+            self.others.insert(format!("\"{}\"", one_line(text, NAME_CHARS_MAX)));
+        }
+        let folder = own_url.trim_end_matches(|sign: char| sign.is_ascii_digit());
+        for word in references {
+            let number = match prefix {
+                "#" => {
+                    word.strip_prefix(prefix).or(word.strip_prefix(folder)).and_then(|rest| rest.parse().ok())
+                }
+                _ => word.split('/').find_map(|part| part.strip_prefix(prefix)?.parse().ok()),
+            };
+            match number {
+                Some(number) => self.numbers.insert(number),
+                None => self.others.insert(one_line(word, NAME_CHARS_MAX)),
+            };
+        }
+    }
+}
+
+/// Such as `#3`, `acme/lib#3`, `!3`, `OPS-3` or an address.
+fn is_reference(word: &str) -> bool {
+    let start = word.trim_end_matches(|sign: char| sign.is_ascii_digit());
+    let is_team = |key: &str| {
+        !key.is_empty() && key.chars().all(|sign| sign.is_ascii_uppercase() || sign.is_ascii_digit())
+    };
+    word.contains("://")
+        || start.len() < word.len()
+            && (start.ends_with(['#', '!']) || start.strip_suffix('-').is_some_and(is_team))
+}
+
+/// The rest of a line that begins with these words, also in a list, as a heading or in bold.
+fn rest_after<'a>(line: &'a str, words: &str) -> Option<&'a str> {
+    let (start, rest) = line.trim_start_matches([' ', '-', '*', '#']).split_at_checked(words.len())?;
+    start.eq_ignore_ascii_case(words).then(|| rest.trim())
+}
+
+/// Tells the task `id` of the plan in the issue `parent` from all other issues.
+pub(in crate::repositories) fn task_marker(parent: u64, id: &str) -> String {
+    format!("{TASK_MARKER_START}{parent} {id} -->")
+}
+
+/// A planner has written the text, although the author is a writer.
+pub(in crate::repositories) fn is_task(issue: &Issue) -> bool {
+    issue.body.contains(TASK_MARKER_START)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_body(body: &str) -> Issue {
+        Issue { body: body.to_owned(), ..Issue::default() }
+    }
+
+    #[test]
+    fn only_a_line_that_begins_with_the_words_names_blockers() {
+        for (body, prefix, expected) in [
+            ("Text\r\nBlocked by #3, #12 and #3.\r\n", "#", "3 12"),
+            ("- **blocked by:** #4 (needs API v2)", "#", "4"),
+            ("It was blocked by #3", "#", ""),
+            ("> Blocked by #3\n\n```\nBlocked by #4\n```", "#", ""),
+            ("Blocked by [ENG-7](https://linear.test/ENG-7/title) #3", "ENG-", "7 #3"),
+            ("Blocked by OPS-7", "ENG-", "OPS-7"),
+            ("Blocked by #2 and acme/lib#3", "#", "2 acme/lib#3"),
+            ("Blocked by https://host.test/a/b/issues/5.", "#", "5"),
+            ("Blocked by https://host.test/a/c/issues/5", "#", "https://host.test/a/c/issues/5"),
+            ("## Blocked by\n\n- #3\n* [ ] #4\n\nSee:\n- #5", "#", "3 4"),
+            ("Blocked by the move", "#", "\"the move\""),
+            ("Blocked by: None\nBlocked by:\n\nText", "#", ""),
+            ("Blöcked é", "#", ""),
+        ] {
+            let issue = Issue { url: "https://host.test/a/b/issues/9".to_owned(), ..with_body(body) };
+            let NamedBlockers { numbers, others } = named_blockers(&issue, prefix);
+            let all: Vec<String> = numbers.iter().map(u64::to_string).chain(others).collect();
+            assert_eq!(all.join(" "), expected, "{body}");
+        }
+    }
+
+    #[test]
+    fn a_line_names_one_branch() {
+        for (body, expected) in [
+            ("Branch: `release-1`\r\n", Some("release-1")),
+            ("Branch: the one of May", None),
+            ("See branch: a", None),
+        ] {
+            assert_eq!(branch(&with_body(body)).as_deref(), expected, "{body}");
+        }
+    }
+
+    #[test]
+    fn the_highest_label_sets_the_priority() {
+        for (labels, expected) in [
+            ("agent,priority:high", Some(Priority::High)),
+            ("Priority/Medium,priority: low", Some(Priority::Normal)),
+            ("high,priority:next", None),
+        ] {
+            let issue = Issue { labels: labels.split(',').map(str::to_owned).collect(), ..Issue::default() };
+            assert_eq!(priority(&issue), expected, "{labels}");
+        }
+    }
+}

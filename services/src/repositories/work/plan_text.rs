@@ -1,0 +1,71 @@
+//! Describes a plan as it stands in the tracker, for its planner. People may have edited, closed or stopped its tasks.
+
+use orc_domain::{IssueId, Plan, State, Vouch, WorkItem, WorkKey};
+use orc_internal::git_host::{GitHosts, Remote};
+
+use super::{
+    issue_facts,
+    standing::{Standing, Standings},
+};
+use crate::{
+    replica::Cluster,
+    repositories::{RepositoryError, comment_text::cut},
+};
+
+pub(in crate::repositories) const START: &str = "The tracker has these tasks of the plan.";
+const TEXTS_BYTES_MAX: usize = 32_000;
+
+/// The row of a plan's task.
+pub(in crate::repositories) fn task_item<'s>(
+    state: &'s State,
+    parent: &WorkKey,
+    number: u64,
+) -> Option<&'s WorkItem> {
+    let id = IssueId { team: parent.issue()?.team.clone(), number };
+    state
+        .work_items_of_issue(&parent.repo, &id)
+        .find(|item| item.link.as_ref().is_some_and(|link| link.parent == *parent))
+}
+
+/// The row and the standing of each task, in the order of the plan.
+pub(in crate::repositories) fn tasks_of(
+    state: &State,
+    parent: &WorkKey,
+    plan: &Plan,
+) -> Vec<Option<(WorkItem, Standing)>> {
+    let standings = Standings::new(state);
+    let rows = plan.tasks.iter().map(|task| task_item(state, parent, task.number?));
+    rows.map(|item| item.map(|item| (item.clone(), standings.of(item)))).collect()
+}
+
+pub(in crate::repositories) async fn describe(
+    cluster: &Cluster,
+    hosts: &dyn GitHosts,
+    remote: &Remote,
+    parent: &WorkKey,
+    plan: &Plan,
+) -> Result<String, RepositoryError> {
+    let (key, own) = (parent.clone(), plan.clone());
+    let rows = cluster.inspect(move |state: &State| tasks_of(state, &key, &own)).await?;
+    let mut text = format!(
+        "{START} Answer with the whole plan. Keep the id of each task that stays, and its text unless it must change. A task \
+         that has landed, is dropped or has a run does not change any more."
+    );
+    for (task, (item, standing)) in plan.tasks.iter().zip(rows).filter_map(|(task, row)| Some((task, row?))) {
+        let Some(id) = item.key.issue() else { continue };
+        text.push_str(&format!("\n\n- id `{}`, issue {id}, {}", task.id, standing.phase));
+        let Some(issue) = hosts.issue(remote, id.number).await? else { continue };
+        // In Linear, a guest can edit a task.
+        let digest = issue_facts::digest(&issue);
+        let is_approved = item.link.as_ref().is_some_and(|link| link.approved.as_ref() == Some(&digest));
+        if remote.linear.is_some() && !is_approved && item.ticket.vouch != Vouch::Digest(digest) {
+            continue;
+        }
+        text.push_str(&format!(": {}", issue.title));
+        if issue.open {
+            let body = issue.body.split("\n<!-- orc").next().unwrap_or_default();
+            text.push_str(&format!("\n{}", cut(body.trim(), TEXTS_BYTES_MAX / plan.tasks.len())));
+        }
+    }
+    Ok(text)
+}
