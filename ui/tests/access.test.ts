@@ -103,6 +103,7 @@ test('a token that is limited to repositories starts at those, and acts on their
   expect(sections.map((name) => name.trim())).toEqual([
     'Runs',
     'Repositories',
+    'Agents',
     'Secrets',
     'Caches',
     'Settings',

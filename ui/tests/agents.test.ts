@@ -26,7 +26,7 @@ test('a transcript shows each call with its result, and grows while the agent wo
     { type: 'toolResult', id: 'b', text: `${'line\n'.repeat(20)}the end`, isError: false },
     { type: 'toolResult', id: 'a', text: 'not allowed', isError: true },
     { type: 'answer', text: 'Round up', approved: true, by: 'ann' },
-    { type: 'check', command: 'make test', exitCode: 2, text: 'expected 5' },
+    { type: 'check', command: 'make test', exitCode: 2, text: 'expected \x1b[32m5\x1b[0m' },
   ];
   const lineOf = (event: object) => `${JSON.stringify({ at: new Date(), ...event })}\n`;
   const save = () => store('orc.transcript.1.1', events.map(lineOf).join(''));
@@ -52,6 +52,9 @@ test('a transcript shows each call with its result, and grows while the agent wo
   await tabs.getByRole('link', { name: 'Steps' }).click();
   await page.getByRole('list', { name: 'Steps' }).waitFor();
   await tabs.getByRole('link', { name: 'Transcript' }).waitFor();
+  await page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: 'Runs' }).click();
+  await page.getByRole('cell', { name: '$1.50' }).waitFor();
+  await expectAccessible(page, 'runs-cost');
 });
 
 test('an approval shows all 2,000 lines of its change, and its decision carries the digest', async () => {

@@ -61,7 +61,7 @@ test('the sections are in groups, which a phone shows on request', async () => {
   const views = page.getByRole('navigation', { name: 'Views' });
   await expect.poll(() => views.getByRole('link').count()).toBe(4);
   await views.getByRole('button', { name: 'More' }).tap();
-  await expect.poll(() => views.getByRole('link').count()).toBe(14);
+  await expect.poll(() => views.getByRole('link').count()).toBe(15);
   await expectAccessible(page, 'sections-phone');
   await views.getByRole('group', { name: 'Storage' }).getByRole('link', { name: 'Caches' }).tap();
   await page.getByRole('heading', { level: 1, name: 'Caches' }).waitFor();

@@ -5,7 +5,8 @@ import { expect, test } from 'vitest';
 const DIST = process.env.ORC_UI_DIR ?? `${import.meta.dirname}/../dist`;
 
 test.each([
-  ['JavaScript of the first load', firstLoad('app.js'), 90],
+  // The overview and the page of a run show the work of agents, so that code cannot load later.
+  ['JavaScript of the first load', firstLoad('app.js'), 92],
   ['all JavaScript', filesEndingWith('.js'), 150],
   ['styles', filesEndingWith('.css'), 12],
 ])('%s fits its budget', (what, files, kilobytesMax) => {

@@ -1,4 +1,6 @@
 import type { ComponentType } from 'preact';
+import { useLoad } from '../api/query';
+import { Loaded } from '../kit/Notice';
 import { Caches } from '../views/caches/Caches';
 import { Cluster } from '../views/cluster/Cluster';
 import { Components } from '../views/components/Components';
@@ -17,6 +19,9 @@ import { Worker } from '../views/workers/Worker';
 import { Workers } from '../views/workers/Workers';
 import { Workflow } from '../views/workflows/Workflow';
 import { Workflows } from '../views/workflows/Workflows';
+import { deferred } from './deferred';
+
+const loadAgents = deferred(() => import('../views/agents/Agents'));
 
 /** The views of each section by its path. `Detail` is the view of `path/id`. */
 export const VIEWS: Record<string, { List: ComponentType; Detail?: ComponentType<{ id: string }> }> = {
@@ -24,6 +29,7 @@ export const VIEWS: Record<string, { List: ComponentType; Detail?: ComponentType
   runs: { List: Runs, Detail: Run },
   repositories: { List: Repositories, Detail: Repository },
   workflows: { List: Workflows, Detail: Workflow },
+  agents: { List: DeferredAgents },
   tasks: { List: Tasks },
   workers: { List: Workers, Detail: Worker },
   components: { List: Components },
@@ -35,3 +41,8 @@ export const VIEWS: Record<string, { List: ComponentType; Detail?: ComponentType
   cluster: { List: Cluster },
   settings: { List: Settings },
 };
+
+function DeferredAgents() {
+  const code = useLoad([], loadAgents, { everyMs: Infinity });
+  return <Loaded query={code}>{({ Agents }) => <Agents />}</Loaded>;
+}

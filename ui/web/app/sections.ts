@@ -22,6 +22,7 @@ export const SECTIONS: Section[] = [
   { path: 'runs', title: 'Runs', key: 'r', allowsLimited: () => hasWorkflows() || isLimitedToRepos() },
   { path: 'repositories', title: 'Repositories', key: 'p', allowsLimited: isLimitedToRepos },
   { path: 'workflows', title: 'Workflows', key: 'w', allowsLimited: hasWorkflows },
+  { path: 'agents', title: 'Agents', group: 'Execution', key: 'i', allowsLimited: isLimitedToRepos },
   { path: 'tasks', title: 'Tasks', group: 'Execution', key: 't' },
   { path: 'workers', title: 'Workers', group: 'Execution', key: 'k' },
   { path: 'components', title: 'Components', group: 'Execution', key: 'm' },

@@ -1,9 +1,20 @@
-// Names the `foreach` item that a run works on. The approvals of two items may differ in nothing else.
+// Names the issue and the `foreach` item that a run works on. Two approvals may differ in nothing else.
 
+import { visible } from '../../format/text';
 import { useAncestry } from '../run/ancestry';
 import { itemName } from '../run/steps';
 
 export function ItemName({ runId }: { runId: string }) {
-  const names = useAncestry(runId)?.items.map(itemName) ?? [];
-  return names.length > 0 ? <strong>Item {names.join(' › ')} · </strong> : null;
+  const { top, items = [] } = useAncestry(runId) ?? {};
+  const issue = top?.git?.event === 'issue' && top.title;
+  return (
+    <>
+      {issue && (
+        <strong>
+          <bdi>{visible(issue)}</bdi> ·{' '}
+        </strong>
+      )}
+      {items.length > 0 && <strong>Item {items.map(itemName).join(' › ')} · </strong>}
+    </>
+  );
 }

@@ -25,7 +25,7 @@ interface Props {
   nodes: readonly GraphNode[];
   edges: readonly Edge[];
   selected?: string;
-  hrefOf?: (id: string) => string;
+  hrefOf?: (id: string) => string | undefined;
 }
 
 export function Graph(props: Props) {

@@ -38,6 +38,11 @@ export function plain(line: string): string {
     .join('');
 }
 
+/** Removes only the codes of colours and type. Other sequences may hide text, so a reviewer has to see them. */
+export function withoutColours(text: string): string {
+  return text.replace(ESCAPE, (sequence, _, command) => (command === 'm' ? '' : sequence));
+}
+
 function applyCodes(style: { tone: string; weight: string }, codes: number[]): void {
   for (let index = 0; index < codes.length; index++) {
     const code = codes[index] ?? 0;

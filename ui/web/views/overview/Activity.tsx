@@ -11,12 +11,14 @@ import { type Column, Table } from '../../kit/Table';
 import { Chart, type Line } from './Chart';
 import { minuteOf, periodOf, totalsOf, WINDOWS, type WindowId } from './totals';
 
-const RUN_LINES: Line[] = [
+const RUN_LINES: Line<'completed' | 'failed' | 'cancelled'>[] = [
   { field: 'completed', label: 'Completed', colour: '--ok', dash: [] },
   { field: 'failed', label: 'Failed', colour: '--fail', dash: [6, 3] },
   { field: 'cancelled', label: 'Cancelled', colour: '--idle', dash: [2, 3] },
 ];
-const WAIT_LINES: Line[] = [{ field: 'queueWaitMs', label: 'Mean wait', colour: '--accent', dash: [] }];
+const WAIT_LINES: Line<'queueWaitMs'>[] = [
+  { field: 'queueWaitMs', label: 'Mean wait', colour: '--accent', dash: [] },
+];
 
 const COLUMNS: Column<Api<'ActivityBucket'>>[] = [
   { title: 'From', cell: ({ at }) => minuteOf(at) },

@@ -16,7 +16,8 @@ import { Health } from './Health';
 import { WaitingForYou } from './WaitingForYou';
 import './overview.css';
 
-const EVENTS = 'workflow.*,step.approvalAwaited,step.approvalDecided,component.*,cluster.*';
+const EVENTS =
+  'workflow.*,repository.workChanged,step.approvalAwaited,step.approvalDecided,component.*,cluster.*';
 
 export function Overview() {
   useLive({ types: EVENTS });

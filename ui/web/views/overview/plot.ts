@@ -5,11 +5,12 @@ import 'uplot/dist/uPlot.min.css';
 import type { ChartProps } from './Chart';
 
 export interface Plot {
-  show: (buckets: ChartProps['buckets']) => void;
+  /** `values` has one list for each line. */
+  show: (times: number[], values: (number | null)[][]) => void;
   destroy: () => void;
 }
 
-interface Options extends Pick<ChartProps, 'lines' | 'bucketMs' | 'format'> {
+interface Options extends Pick<ChartProps<string>, 'lines' | 'bucketMs' | 'format'> {
   formatTime: (at: number) => string;
   /** Receives the index of the bucket under the pointer, or -1. */
   onPoint: (index: number) => void;
@@ -17,6 +18,8 @@ interface Options extends Pick<ChartProps, 'lines' | 'bucketMs' | 'format'> {
 
 const BUCKETS_MIN = 10;
 const TIME_STEPS = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720].map((minutes) => minutes * 60_000);
+const DAY_MS = 86_400_000;
+const DAY_STEPS = [1, 2, 7, 14, 28, 91, 182, 364].map((days) => days * DAY_MS);
 /** The steps of the value axis. They are whole numbers, because runs and milliseconds are. */
 const STEPS = Array.from(
   { length: 30 },
@@ -27,6 +30,8 @@ export function createPlot(
   box: HTMLElement,
   { lines, bucketMs, format, formatTime, onPoint }: Options,
 ): Plot {
+  // Days are in UTC, whereas a scale of times would put its ticks at the local midnight.
+  const isDaily = bucketMs === DAY_MS;
   const size = () => ({ width: box.clientWidth, height: box.clientHeight });
   // Only a computed style resolves `light-dark()`.
   const resolved = (variable: string) => {
@@ -43,7 +48,7 @@ export function createPlot(
     cursor: { y: false, drag: { x: false, y: false } },
     hooks: { setCursor: [({ cursor }) => onPoint(cursor.idx ?? -1)] },
     scales: {
-      x: { range: ({ data }) => timeRange(data[0], bucketMs) },
+      x: { time: !isDaily, range: ({ data }) => timeRange(data[0], bucketMs) },
       y: { range: (_, __, max) => [0, Math.max(1, max ?? 0) * 1.1] },
     },
     axes: [
@@ -51,7 +56,7 @@ export function createPlot(
         ...axis,
         size: 24,
         space: 70,
-        incrs: TIME_STEPS,
+        incrs: isDaily ? DAY_STEPS : TIME_STEPS,
         grid: { show: false },
         values: (_, times) => times.map(formatTime),
       },
@@ -62,7 +67,8 @@ export function createPlot(
       ...lines.map(({ colour, dash }) => {
         const stroke = resolved(colour);
         const points = { show: true, size: 5, fill: stroke, filter: pointsWithValue };
-        return { stroke, width: 2, dash: dash.map((length) => length * devicePixelRatio), points };
+        const dashes = dash.map((length) => length * devicePixelRatio);
+        return { stroke, width: 2, dash: dashes, points, spanGaps: isDaily };
       }),
     ],
   };
@@ -70,10 +76,7 @@ export function createPlot(
   const observer = new ResizeObserver(() => plot.setSize(size()));
   observer.observe(box);
   return {
-    show(buckets) {
-      const values = lines.map(({ field }) => buckets.map((bucket) => bucket[field] ?? null));
-      plot.setData([buckets.map(({ at }) => Date.parse(at)), ...values]);
-    },
+    show: (times, values) => plot.setData([times, ...values]),
     destroy() {
       observer.disconnect();
       plot.destroy();

@@ -41,6 +41,9 @@ export function Repository({ id }: { id: string }) {
   return (
     <>
       <PageHeader title={id} parent="repositories">
+        <a class="button" href={link(['agents'], { repo: id })}>
+          Work of agents
+        </a>
         {repo && (
           <Button
             id="run-repository"
@@ -117,6 +120,7 @@ function Settings({ repo }: Props) {
   const listed = (patterns: string[]) => patterns.join(', ') || 'None';
   const connection = {
     Host: HOSTS[repo.host] ?? repo.host,
+    Tracker: repo.tracker,
     Connected: <Time at={repo.createdAt} />,
     Hook: repo.hookUrl ? <CopyId id={repo.hookUrl} /> : 'None',
     Polling: repo.pollMs ? `Every ${duration(repo.pollMs)}` : 'Off',

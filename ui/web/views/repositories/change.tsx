@@ -12,6 +12,8 @@ const GIT_LABELS = ['repo', 'event', 'sha', 'branch', 'tag', 'pr', 'base', 'auth
 /** The message is left out if it is the `title` of the page. */
 export function ChangeFacts({ git, title }: { git: Git; title?: string }) {
   const { repo, branch } = git;
+  // The run of an issue only begins at its commit.
+  const isOfCommit = git.event !== 'issue';
   const facts = {
     Repository: <a href={link(['repositories', repo])}>{repo}</a>,
     Branch: branch && <a href={link(['runs'], { repo, branch })}>{branch}</a>,
@@ -29,8 +31,8 @@ export function ChangeFacts({ git, title }: { git: Git; title?: string }) {
         <Sha sha={git.sha} />
       </HostLink>
     ),
-    Author: git.author,
-    Message: git.message !== title && git.message,
+    Author: isOfCommit && git.author,
+    Message: isOfCommit && git.message !== title && git.message,
   };
   return (
     <div data-testid="change">

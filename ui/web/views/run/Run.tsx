@@ -9,6 +9,7 @@ import { CopyId } from '../../kit/Copy';
 import { Card, currentTab, PageHeader, Tabs } from '../../kit/Layout';
 import { isNarrow } from '../../kit/media';
 import { Loaded } from '../../kit/Notice';
+import { IssueFacts } from '../agents/IssueFacts';
 import { Approval } from '../approvals/Approval';
 import { Explanation } from '../explain/Explanation';
 import { LogViewer } from '../logs/LogViewer';
@@ -77,6 +78,7 @@ function Body({ run, steps, failed, explanation, approvals }: LoadedRun) {
   const hrefOf = (step: string) => linkHere({ tab: '', step, items: '' });
   return (
     <>
+      {run.git?.event === 'issue' && <IssueFacts run={run} />}
       {run.git && <ChangeFacts git={run.git} title={run.title} />}
       <RunFacts run={run} />
       {failed && run.failedStep ? (

@@ -7,7 +7,7 @@ import { count } from '../../format/text';
 import { Loaded } from '../../kit/Notice';
 import { toastError } from '../../kit/Toasts';
 import { type Column, isInUse, Pill, VirtualTable } from '../../kit/VirtualTable';
-import { COLUMNS } from './columns';
+import { COLUMNS, COST_COLUMN } from './columns';
 import { type Run, type RunFilter, RunList } from './run-list';
 import './runs.css';
 
@@ -29,7 +29,7 @@ export function RunsTable({ filter, limit, ...props }: Props & { filter: RunFilt
 
 /** With `holdsRows`, new runs always wait behind the pill. */
 export function RunRows(props: Props & { list: RunList; columns: Column<Run>[]; holdsRows?: boolean }) {
-  const { list, columns, label } = props;
+  const { list, label } = props;
   const box = useRef<HTMLDivElement>(null);
   const isNearEnd = useRef(true);
   const load = async () => {
@@ -41,6 +41,12 @@ export function RunRows(props: Props & { list: RunList; columns: Column<Run>[]; 
   };
   const { error } = useLoad([], load, { everyMs: 4000 });
   const [shown, changes] = [list.shown.value, list.changes.value];
+  // Only the runs of agents have a cost.
+  const hasCost = shown?.rows.some(({ costUsd }) => costUsd !== undefined);
+  const columns = useMemo(
+    () => (hasCost ? [...props.columns, COST_COLUMN] : props.columns),
+    [props.columns, hasCost],
+  );
   const onRange = (first: number, end: number) => {
     const rows = shown?.rows ?? [];
     list.visible = rows.slice(first, end);

@@ -1,7 +1,7 @@
 // The columns of a list of runs.
 
 import { link } from '../../app/location';
-import { counted, words } from '../../format/text';
+import { counted, dollars, words } from '../../format/text';
 import { CopyId } from '../../kit/Copy';
 import { Labels, userLabels } from '../../kit/Layout';
 import { Meter } from '../../kit/Meter';
@@ -51,6 +51,15 @@ export const COLUMNS: Column<Run>[] = [
     cell: (run) => <Elapsed from={run.startedAt} to={run.endedAt} />,
   },
 ];
+
+export const COST_COLUMN: Column<Run> = {
+  class: 'runs-cost number',
+  title: 'Cost',
+  cell: ({ costUsd, isCostGuessed }) =>
+    costUsd !== undefined && (
+      <span title={dollars(costUsd, isCostGuessed)}>{`${isCostGuessed ? '≈ ' : ''}${dollars(costUsd)}`}</span>
+    ),
+};
 
 export function triggerOf({ git, startedBy }: Pick<Run, 'git' | 'startedBy'>): string {
   const isFromRun = ['workflow', 'event', 'after'].includes(startedBy);

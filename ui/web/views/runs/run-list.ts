@@ -130,9 +130,16 @@ export async function loadRuns(filter: RunFilter, limit: number, cursor?: string
 /** Reads a run that has left its page, usually because its status no longer matches. */
 async function reread(run: Run): Promise<Run> {
   try {
-    const { status, startedAt, endedAt, steps } = await api.get('/runs/{id}', { path: { id: run.id } });
+    const {
+      status,
+      startedAt,
+      endedAt,
+      steps,
+      costUsd = run.costUsd,
+    } = await api.get('/runs/{id}', { path: { id: run.id } });
     const stepsDone = steps.filter((step) => [...ENDED, 'skipped'].includes(step.status)).length;
-    return { ...run, status, startedAt, endedAt, stepsDone, stepsTotal: steps.length, awaitsWorker: false };
+    const progress = { stepsDone, stepsTotal: steps.length };
+    return { ...run, ...progress, status, startedAt, endedAt, costUsd, awaitsWorker: false };
   } catch (error) {
     // A limited token gets 403 for a run that does not exist.
     const isGone = error instanceof ApiError && [403, 404].includes(error.problem.status ?? 0);

@@ -13,9 +13,10 @@ import { Card } from '../../kit/Layout';
 import { Loaded, Prose } from '../../kit/Notice';
 import { Status } from '../../kit/Status';
 import { ClockTime } from '../../kit/Time';
+import { withoutColours } from '../logs/ansi';
 import { RunLink } from '../run/RunLink';
 import type { Report } from '../run/steps';
-import { attemptOf, type Entry, entriesOf } from './entries';
+import { attemptOf, type Entry, entriesOf, headingOf } from './entries';
 import './transcript.css';
 
 const ACTIVE_EVERY_MS = 5000;
@@ -55,7 +56,7 @@ function Transcripts({ runId, files }: { runId: string; files: Api<'Artifact'>[]
       {chosen.slice(0, shown).map((file) => (
         <Card
           key={file.name}
-          title={`${file.step}, attempt ${attemptOf(file.name)}`}
+          title={headingOf(file, files)}
           actions={file.runId !== runId && <RunLink id={file.runId} />}
           flush
         >
@@ -123,7 +124,7 @@ function EntryView({ type, at, label, text, isOfSubagent, output, failure }: Ent
 
 function Folded(props: { class: string; text: string }) {
   const [isWhole, setWhole] = useState(false);
-  const text = props.text.replaceAll('\r\n', '\n').trimEnd();
+  const text = withoutColours(props.text).replaceAll('\r\n', '\n').trimEnd();
   const start = text.slice(0, FOLDED.characters).split('\n', FOLDED.lines).join('\n');
   return (
     <div class={props.class}>

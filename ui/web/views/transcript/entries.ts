@@ -23,6 +23,19 @@ export function attemptOf(name: string): string | undefined {
   return /^orc\.transcript\.(\d+)\./.exec(name)?.[1];
 }
 
+interface TranscriptFile {
+  name: string;
+  step: string;
+  runId: string;
+}
+
+/** Each round or item of a block is a run of its own, and they are numbered in the order of `all`. */
+export function headingOf({ name, step, runId }: TranscriptFile, all: TranscriptFile[]): string {
+  const runs = [...new Set(all.filter((other) => other.step === step).map((other) => other.runId))];
+  const place = runs.length > 1 ? ` (${runs.indexOf(runId) + 1} of ${runs.length})` : '';
+  return `${step}${place}, attempt ${attemptOf(name)}`;
+}
+
 /** A result joins its call, because the results of parallel calls arrive in any order. */
 export function entriesOf(lines: string[]): Entry[] {
   const entries: Entry[] = [];
