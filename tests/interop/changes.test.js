@@ -290,7 +290,7 @@ function testDouble() {
     const [earlier, at, changedAt] = [2000, 1000, 0].map((ms) => new Date(now - ms).toISOString());
     const open = (edit) => host.open("sleep 60", "guest", { sender: "dev", at, changedAt, ...edit });
     for (const edit of [{ editedAt: at }, { renamedAt: changedAt }]) {
-      await handled(`issues/${await open(edit)}`, /has changed since/);
+      await handled(`issues/${await open(edit)}`, /No writer has confirmed the present text/);
     }
     const issue = await open({ editedAt: earlier, renamedAt: earlier });
     await runOfIssue(issue);
@@ -387,7 +387,7 @@ function testGitea() {
     await nextSecond();
     await asGuest("PATCH", `/issues/${number}`, { body: "false" });
     await (await host.courier.labelOf(number)).send();
-    await handled(`issues/${number}`, /has changed since/);
+    await handled(`issues/${number}`, /No writer has confirmed the present text/);
     assert.deepEqual(await runsOfIssue(number), []);
   });
 

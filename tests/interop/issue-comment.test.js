@@ -28,15 +28,24 @@ let cluster, api;
 
 before(async () => {
   const started = await startCluster(file, { access: true });
-  api = await startClaudeApi(file, ({ toolResults }) =>
-    toolResults.length > 0 ? { text: "Done." } : { tool: "AskUserQuestion", input: { questions: [QUESTION] } },
-  );
+  api = await startClaudeApi(file, ({ text, toolResults }) => {
+    if (text.includes("Spend it")) return { tool: "Read", input: { file_path: ".orc/ask.yaml" } };
+    return toolResults.length > 0 ? { text: "Done." } : { tool: "AskUserQuestion", input: { questions: [QUESTION] } };
+  });
   started.start(file, ["worker", "--allow=agent,repo,run"], { ...claudeEnvironment(api), ORC_TOKEN: await started.token("worker") });
   cluster = started;
 });
 after(() => file.close());
 
 describe("the comment of a run", { concurrency: true }, () => {
+  test("a used-up budget is named, with who can allow more", async (t) => {
+    await eventually("the cluster runs", () => cluster);
+    const limited = JSON.stringify({ ...JSON.parse(FILE), budget: { run: 0.01, onExceeded: "ask" } });
+    const host = await HOSTS.github(t, cluster, { ".orc/ask.yaml": limited }, "hub/thrifty");
+    const issue = await host.open("Spend it");
+    await eventually("the comment names the budget", () => /A budget is used up. An approver of the cluster/.test(host.comments(issue)[0].body));
+  });
+
   for (const [name, connectHost] of Object.entries(HOSTS)) {
     describe(name, () => {
       const suite = scope();
@@ -73,7 +82,7 @@ describe("the comment of a run", { concurrency: true }, () => {
 
       test("a failure names its step and how to continue, and not its output", async () => {
         const text = await shows(await host.open("fail"), /Failed at step guard \(EXIT_1\)/);
-        assert.match(text, /reads no replies.*orc runs retry run_/);
+        assert.match(text, /`\/orc retry` continues it/);
         assert.doesNotMatch(text, /private/);
         assert.deepEqual(host.double?.violations ?? [], []);
       });

@@ -22,7 +22,7 @@ export const withState = (pull, comments = []) => ({ ...pull, state: comments.fi
 export const HOSTS = {
   gitea: async (t, ...rest) => (await shareGitea(t))(t, ...rest),
   github: async (t, cluster, files, name = "hub/shop") => connectDouble(await startGitHub(t), name, cluster, files),
-  gitlab: async (t, ...rest) => connectDouble(await startGitLab(t), "lab/web/shop", ...rest),
+  gitlab: async (t, cluster, files, name = "lab/web/shop") => connectDouble(await startGitLab(t), name, cluster, files),
 };
 
 /** Acts once, before the double handles the next request whose method and path match, and whose query has `parameter`. */
@@ -62,7 +62,7 @@ async function connectGitea({ gitea, reviewers, name }, t, cluster, files, accou
   const pullOf = ({ number, body, head }) => ({ number, body, branch: head.label, sha: head.sha });
   const fetch = () => repository.git("fetch", "--update-head-ok", "origin", "+refs/heads/*:refs/heads/*");
   return {
-    ...{ gitea, repository, courier, guest, labels },
+    ...{ gitea, repository, courier, guest, ann, labels },
     open: async (body) => (await repository.call("POST", "/issues", { title: "Issue", body, labels })).number,
     close: (number) => repository.call("PATCH", `/issues/${number}`, { state: "closed" }),
     comments: (number) => repository.call("GET", `/issues/${number}/comments`),

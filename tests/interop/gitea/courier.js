@@ -22,7 +22,7 @@ export async function startCourier(t, cluster) {
   const server = createServer(async (request, response) => {
     try {
       const body = await text(request);
-      const headers = Object.fromEntries(Object.entries(request.headers).filter(([name]) => name.startsWith("x-")));
+      const headers = Object.fromEntries(Object.entries(request.headers).filter(([name]) => /^(x|linear)-/.test(name)));
       const send = (sent = body) => cluster.request("POST", request.url.replace("/api/v1", ""), sent, headers);
       const { after, action, number } = JSON.parse(body);
       deliveries.push({ after, action, number, body, send });

@@ -68,7 +68,7 @@ export async function startGitHub(t) {
     refusePush: (push) => refusePush(github, push),
     violations: [],
     deliverPush: (change) => deliverPush(github, change),
-    deliverIssue: (issue) => deliverIssue(github, issue),
+    deliverIssue: (issue, action) => deliverIssue(github, issue, action),
     deliverComment: (number, comment) => deliverComment(github, number, comment),
     deliverPull: (pull) => deliverPull(github, pull),
     /** All statuses that a commit has received, oldest first. */

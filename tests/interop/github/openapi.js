@@ -20,7 +20,7 @@ export function operation(route) {
   const request = resolved(requestBody?.content["application/json"].schema ?? { properties: {} });
   const queries = resolved(parameters).filter((parameter) => parameter.in === "query");
   const example = Object.values(answer.examples)[0].value;
-  const { properties } = request.properties ? request : request.anyOf[1];
+  const { properties } = request.properties ? request : (request.oneOf?.[0] ?? request.anyOf[1]);
   return {
     status: Number(status),
     example,

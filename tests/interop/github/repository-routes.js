@@ -7,11 +7,14 @@ import { sign } from "@octokit/webhooks-methods";
 
 import { example, push } from "./deliveries.js";
 import { addPull, describeFork } from "./forks.js";
+import { eventsOf, isChangedSince, labelsOf } from "./issues.js";
 import { operation } from "./openapi.js";
 import { mergeableState, refuseMerge, refuseMethod } from "./protection.js";
 import { post, refusal } from "./server.js";
 
 const COMPARED_FILES_MAX = 300;
+/** The id of an issue is not its number. */
+const FIRST_ISSUE_ID = 70_000;
 // The example of a single issue has another shape than the answer.
 const [ISSUE] = operation("GET /repos/{owner}/{repo}/issues").example;
 
@@ -19,8 +22,6 @@ export const REPOSITORY_ROUTES = Object.entries({
   "GET ": ({ repository, settings }) => ({ full_name: repository.name, default_branch: repository.defaultBranch, ...settings }),
   "GET /labels": ({ repository }, { example }) => repository.labels.map((name) => ({ ...example[0], name })),
   "POST /labels": ({ repository }, { body }) => repository.labels.push(body.name) && body,
-  // Only requests without a title arrive, which the description refuses.
-  "POST /issues": () => undefined,
   "GET /hooks": ({ repository }, { example }) => repository.hooks.map((hook) => ({ ...example[0], ...hook })),
   "POST /hooks": ({ repository }, { body }) => repository.addHook(body),
   "DELETE /hooks/{hook_id}": ({ repository }, { hook_id }) => repository.removeHook(hook_id),
@@ -90,17 +91,40 @@ export const REPOSITORY_ROUTES = Object.entries({
     pullView(example, Object.assign(repository.pulls[pull_number - 1], body)),
   "PUT /pulls/{pull_number}/merge": mergePull,
   "PUT /pulls/{pull_number}/update-branch": updateBranch,
-  "GET /issues": ({ repository }) => [
-    ...repository.issues.flat().map((issue) => issueView(ISSUE, issue)),
-    ...repository.listedPulls.filter(({ comments }) => comments).map(({ number }) => ({ ...ISSUE, number })),
-  ],
-  "GET /issues/{issue_number}": ({ repository }, { issue_number }) =>
-    issueView(ISSUE, repository.issues[issue_number - 1]),
-  "GET /issues/{issue_number}/events": ({ repository }, { issue_number, example: [event] }) => {
-    const { sender, at } = repository.issues[issue_number - 1];
-    const actor = { ...event.actor, login: sender };
-    return [{ ...event, event: "labeled", label: { name: "agent", color: "red" }, actor, created_at: at }];
-  },
+  "GET /issues": listIssues,
+  "POST /issues": ({ repository }, { body }) => issueView(repository, repository.tracker.open(body, "dev")),
+  "GET /issues/{issue_number}": ofIssue(issueView),
+  "PATCH /issues/{issue_number}": ofIssue((repository, issue, { body }) => {
+    repository.tracker.edit(issue, body);
+    if (body.state === "closed") repository.tracker.close(issue, "dev");
+    return issueView(repository, issue);
+  }),
+  "POST /issues/{issue_number}/labels": ofIssue(({ tracker }, issue, { body, example }) => {
+    for (const name of body.labels) tracker.setLabel(issue, name, "dev");
+    return labelsOf(issue).map((name) => ({ ...example[0], name }));
+  }),
+  "GET /issues/{issue_number}/events": ofIssue((_, issue, { example: [example] }) =>
+    eventsOf(issue).map(({ id, event, label, sender, at }) => ({
+      ...{ ...example, id, event, actor: { ...example.actor, login: sender }, created_at: at },
+      label: label && { name: label, color: "red" },
+    })),
+  ),
+  "GET /issues/{issue_number}/dependencies/blocked_by": ofIssue((repository, issue) =>
+    repository.tracker.blockersOf(issue).map((blocker) => issueView(repository, blocker)),
+  ),
+  "POST /issues/{issue_number}/dependencies/blocked_by": ofIssue((repository, issue, { body }) => {
+    const blocker = repository.tracker.find(body.issue_id - FIRST_ISSUE_ID);
+    return blocker && (repository.tracker.block(issue, blocker) ? issueView(repository, issue) : refusal(422, "Validation Failed"));
+  }),
+  "DELETE /issues/{issue_number}/dependencies/blocked_by/{issue_id}": ofIssue((repository, issue, { issue_id }) => {
+    const place = issue.blockers?.findIndex(({ number }) => number === issue_id - FIRST_ISSUE_ID);
+    return place >= 0 && issue.blockers.splice(place, 1) && issueView(repository, issue);
+  }),
+  "POST /issues/{issue_number}/sub_issues": ofIssue((repository, issue, { body }) => {
+    const child = repository.tracker.find(body.sub_issue_id - FIRST_ISSUE_ID);
+    if (child?.parent) return refusal(422, "Sub issue may only have one parent");
+    return child && issueView(repository, Object.assign(child, { parent: issue.number }));
+  }),
   // The double numbers issues and pull requests separately. A number that no issue has names a pull request.
   "GET /issues/{issue_number}/comments": ({ repository: { issues, pulls } }, { issue_number, example }) =>
     ((issues[issue_number - 1] ?? pulls[issue_number - 1]).comments ?? []).map((comment) => textView(example[0], comment)),
@@ -182,10 +206,31 @@ function textView(example, { id = example.id, body, author, at, isEdited }) {
   return { ...example, ...times, ...(isEdited && { updated_at: "2999-01-01T00:00:00Z" }), id, body, user: { ...example.user, login: author } };
 }
 
-function issueView(example, issue) {
-  const [labels, state] = [[{ name: "agent" }], issue.isClosed ? "closed" : "open"];
-  const [html_url, updated_at] = [`https://github.example.test/${issue.number}`, issue.changedAt ?? issue.at];
-  return { ...textView(example, issue), number: issue.number, labels, state, html_url, updated_at, pull_request: undefined };
+function ofIssue(handler) {
+  return ({ repository }, call) => {
+    const issue = repository.issues[call.issue_number - 1];
+    return issue?.isDeleted ? refusal(410, "This issue was deleted") : issue && handler(repository, issue, call);
+  };
+}
+
+/** The list includes pull requests, which the double dates by their last comment. */
+function listIssues({ repository }, { query }) {
+  const isRecent = (item) => isChangedSince(item, query.get("since"));
+  const issues = repository.tracker.all().filter((issue) => isRecent(issue) && (query.get("state") === "all" || !issue.isClosed));
+  const views = issues.reverse().map((issue) => issueView(repository, issue));
+  if (query.get("sort") === "updated") views.sort((one, other) => Date.parse(other.updated_at) - Date.parse(one.updated_at));
+  const pulls = repository.listedPulls.filter(({ comments }) => comments?.some(isRecent));
+  return [...views, ...pulls.map(({ number }) => ({ ...ISSUE, number }))];
+}
+
+function issueView({ name }, issue) {
+  const { number, title = ISSUE.title, isClosed, at, changedAt = at } = issue;
+  return {
+    ...textView(ISSUE, { ...issue, id: FIRST_ISSUE_ID + number }),
+    ...{ number, title, labels: labelsOf(issue).map((label) => ({ name: label })), state: isClosed ? "closed" : "open" },
+    ...{ html_url: `https://github.example.test/${number}`, repository_url: `https://github.example.test/api/v3/repos/${name}` },
+    ...{ updated_at: changedAt, pull_request: undefined },
+  };
 }
 
 /** Answers the calls of GraphQL that fit GitHub's schema. */
@@ -194,6 +239,7 @@ export function graphql(github, { query, variables }) {
   github.violations.push(...errors.map(({ message }) => `GraphQL: ${message}`));
   if (errors.length > 0) return { status: 200, body: { errors } };
   if (variables.url) return issueEdits(github, variables);
+  if (query.includes("CLOSED_EVENT")) return issueCloser(github, variables);
   const { repository, mergeQueue } = github;
   const number = Number(variables.number ?? variables.id);
   if (query.includes("enqueuePullRequest")) {
@@ -213,6 +259,16 @@ function issueEdits({ repository }, { url }) {
   return { status: 200, body: { data: { resource: { lastEditedAt: editedAt, timelineItems: { nodes } } } } };
 }
 
+function issueCloser({ repository }, variables) {
+  const issue = repository.tracker.find(variables.issue);
+  if (!issue) {
+    const errors = [{ type: "NOT_FOUND", message: `Could not resolve to an Issue with the number of ${variables.issue}.` }];
+    return { status: 200, body: { data: { repository: { issue: null } }, errors } };
+  }
+  const nodes = issue.isClosed ? [{ closer: issue.closer ? { mergeCommit: { oid: issue.closer.mergedAs } } : null }] : [];
+  return { status: 200, body: { data: { repository: { issue: { timelineItems: { nodes } } } } } };
+}
+
 function pullView(example, { number, sha, branch, author, isFork, sourceId, isClosed, body = "", mergedAs = null, target = "main" }) {
   const repo = { ...example.head.repo, id: sourceId ?? example.base.repo.id + Number(isFork) };
   const [head, base] = [
@@ -226,10 +282,9 @@ function pullView(example, { number, sha, branch, author, isFork, sourceId, isCl
   };
 }
 
-export function deliverIssue(github, issue) {
-  const body = example("issues", ({ action }) => action === "labeled");
-  const action = issue.isClosed ? "closed" : "labeled";
-  return send(github, "issues", { ...body, action, issue: issueView(body.issue, issue) });
+export function deliverIssue(github, issue, action = issue.isClosed ? "closed" : "labeled") {
+  const body = example("issues", (each) => each.action === "labeled");
+  return send(github, "issues", { ...body, action, issue: issueView(github.repository, issue) });
 }
 
 export function deliverPush(github, change) {
@@ -244,7 +299,7 @@ export function deliverPull(github, pull) {
 
 export function deliverComment(github, number, comment) {
   const body = example("issue_comment", ({ action }) => action === "created");
-  const issue = { ...body.issue, number, pull_request: ISSUE.pull_request };
+  const issue = { ...body.issue, number, pull_request: github.repository.issues[number - 1]?.comments.includes(comment) ? undefined : ISSUE.pull_request };
   return send(github, "issue_comment", { ...body, issue, comment: textView(body.comment, comment) });
 }
 

@@ -5,6 +5,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
 import { temporaryFolder } from "../cluster.js";
+import { Issues } from "./issues.js";
 
 const ENV = { PATH: process.env.PATH, GIT_CONFIG_NOSYSTEM: "1" };
 
@@ -17,8 +18,9 @@ export class Repository {
    * A review has `author` and `isVeto`, which is null for a mere comment, and may have `commit`, `body` and `lines`.
    */
   pulls = [];
-  /** Each has `number`, `body`, `author`, `at`, `comments` and `isClosed`. Its `sender` has added the label `agent`. */
+  /** See issues.js. */
   issues = [];
+  tracker = new Issues(this);
   writers = ["dev"];
   /** The names of the labels that were created. */
   labels = [];
@@ -145,6 +147,7 @@ export class Repository {
     const tree = this.git("merge-tree", "--write-tree", this.defaultBranch, sha);
     pull.mergedAs = this.git("commit-tree", "-p", this.defaultBranch, ...(isSquash ? [] : ["-p", sha]), "-m", "Merge", tree);
     this.git("update-ref", `refs/heads/${this.defaultBranch}`, pull.mergedAs);
+    this.tracker.closeBy(pull);
   }
 
   /** Replays each commit but the merges, whose own edits are lost. */
@@ -156,10 +159,11 @@ export class Repository {
       tip = this.git("commit-tree", "-p", tip, "-m", `${this.message(sha)}\n\nRebased`, this.git("write-tree"));
     }
     this.git("update-ref", `refs/heads/${this.defaultBranch}`, (pull.mergedAs = tip));
+    this.tracker.closeBy(pull);
   }
 
   addComment(number, body, author = "dev") {
-    const { comments, at } = this.issues[number - 1];
+    const [{ comments }, at] = [this.issues[number - 1], this.tracker.touch(this.issues[number - 1])];
     comments.push({ id: this.#allComments().length + 1, body, author, at });
     return comments.at(-1);
   }
@@ -211,6 +215,7 @@ export class Repository {
     for (const pull of service === "receive-pack" ? this.pulls.filter(isPushed) : []) {
       pull.sha = this.git("rev-parse", pull.branch);
       if (pull.sha === this.git("rev-parse", this.defaultBranch)) pull.mergedAs = pull.sha;
+      if (pull.mergedAs) this.tracker.closeBy(pull);
     }
     return answer;
   }

@@ -2,6 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 
+import { eventsOf, isChangedSince, labelsOf } from "../github/issues.js";
 import { post, refusal } from "../github/server.js";
 import { headPipeline, isPreparing, may, mergeStatus, refuseMerge } from "./protection.js";
 
@@ -20,7 +21,6 @@ export const REPOSITORY_ROUTES = {
   }),
   "GET /labels": ({ repository }) => repository.labels.map((name) => ({ name })),
   "POST /labels": ({ repository }, { body }) => repository.labels.push(body.name) && { name: body.name },
-  "POST /issues": () => refusal(400, "title is missing"),
   "GET /hooks": ({ repository }) => repository.hooks.map(({ id, url, note_events }) => ({ id, url, note_events })),
   "POST /hooks": ({ repository }, { body }) => ({ id: repository.addHook(body).id, url: body.url }),
   "DELETE /hooks/{hook_id}": ({ repository }, { hook_id }) => repository.removeHook(hook_id) && {},
@@ -74,13 +74,36 @@ export const REPOSITORY_ROUTES = {
   "POST /merge_trains/merge_requests/{merge_request_iid}": enterTrain,
   "POST /merge_requests/{merge_request_iid}/cancel_merge_when_pipeline_succeeds": ({ mergeQueue }, { merge_request_iid }) =>
     mergeQueue?.delete(Number(merge_request_iid)) ? {} : refusal(406, "Can't cancel the automatic merge"),
-  "GET /issues": ({ repository }) => repository.issues.flat().map(issueView),
-  "GET /issues/{issue_iid}": ({ repository }, { issue_iid }) => issueView(repository.issues[issue_iid - 1]),
-  "GET /issues/{eventable_id}/resource_label_events": ({ repository }, { eventable_id }) => {
-    const { sender, at } = repository.issues[eventable_id - 1];
-    return [{ id: 1, action: "add", label: { name: "agent" }, user: { username: sender }, created_at: at }];
-  },
-  "GET /issues/{eventable_id}/resource_state_events": () => [],
+  "GET /issues": ({ repository }, { query }) =>
+    repository.tracker.all().filter((issue) => isChangedSince(issue, query.get("updated_after"))).map(issueView),
+  "POST /issues": ({ repository }, { body }) =>
+    body.title ? issueView(repository.tracker.open({ title: body.title, body: body.description }, "dev")) : refusal(400, "title is missing"),
+  "GET /issues/{issue_iid}": ofIssue(issueView),
+  "PUT /issues/{issue_iid}": ofIssue((issue, { tracker }, body) => {
+    tracker.edit(issue, { title: body.title, body: body.description });
+    if (body.add_labels) tracker.setLabel(issue, body.add_labels, "dev");
+    if (body.state_event === "close") tracker.close(issue, "dev");
+    return issueView(issue);
+  }),
+  "GET /issues/{issue_iid}/links": ofIssue((issue, { name, tracker }) =>
+    tracker.blockersOf(issue).map((blocker) => ({
+      ...{ iid: blocker.number, state: issueView(blocker).state, link_type: "is_blocked_by" },
+      references: { full: `${name}#${blocker.number}` },
+    })),
+  ),
+  "GET /issues/{issue_iid}/closed_by": ofIssue(({ closer }) =>
+    closer ? [{ iid: closer.number, state: "merged", sha: closer.sha, merge_commit_sha: closer.mergedAs, squash_commit_sha: null }] : [],
+  ),
+  "GET /issues/{eventable_id}/resource_label_events": ofIssue((issue) =>
+    eventsOf(issue)
+      .filter(({ label }) => label)
+      .map((event) => ({ ...eventView(event), action: event.event === "labeled" ? "add" : "remove", label: { name: event.label } })),
+  ),
+  "GET /issues/{eventable_id}/resource_state_events": ofIssue((issue) =>
+    eventsOf(issue)
+      .filter(({ label }) => !label)
+      .map((event) => ({ ...eventView(event), state: event.event })),
+  ),
   "GET /issues/{noteable_id}/notes": ({ repository }, { noteable_id }) => [
     { id: 0, body: "changed the description", system: true, created_at: repository.issues[noteable_id - 1].editedAt },
     { id: 0, body: "<p>changed title from", system: true, created_at: repository.issues[noteable_id - 1].renamedAt },
@@ -158,9 +181,19 @@ const noteView = ({ id, body, author, at, path, line }) => ({
   position: path && { new_path: path, new_line: line },
 });
 
-function issueView({ number, body, author, at, changedAt = at, isClosed, confidential = false }) {
+const eventView = ({ id, sender, at }) => ({ id, user: { username: sender }, created_at: at });
+
+function ofIssue(handler) {
+  return ({ repository }, { issue_iid, eventable_id, body }) => {
+    const issue = repository.tracker.find(issue_iid ?? eventable_id);
+    return issue && handler(issue, repository, body);
+  };
+}
+
+function issueView(issue) {
+  const { number, title = "Issue", body, author, at, changedAt = at, isClosed, confidential = false } = issue;
   const state = isClosed ? "closed" : "opened";
-  const texts = { title: "Issue", description: body, labels: ["agent"] };
+  const texts = { title, description: body, labels: labelsOf(issue) };
   return { iid: number, ...texts, author: { username: author }, state, confidential, updated_at: changedAt };
 }
 
@@ -205,8 +238,9 @@ export function deliverIssue(gitlab, { number, isClosed, confidential }) {
   return send(gitlab, ...hook, { object_kind: "issue", object_attributes });
 }
 
-export function deliverComment(gitlab, iid, { body }) {
-  return send(gitlab, "note_events", "Note Hook", { object_kind: "note", object_attributes: { note: body }, merge_request: { iid } });
+export function deliverComment(gitlab, iid, comment) {
+  const thread = gitlab.repository.issues[iid - 1]?.comments.includes(comment) ? "issue" : "merge_request";
+  return send(gitlab, "note_events", "Note Hook", { object_kind: "note", object_attributes: { note: comment.body }, [thread]: { iid } });
 }
 
 async function send({ repository }, subscription, event, body) {

@@ -16,7 +16,6 @@ import { HOST, listen, post } from "../servers.js";
 import { linearSchema } from "./schema.js";
 import { Workspace } from "./workspace.js";
 
-const REQUESTS_LIMIT = 1_000_000;
 const HOUR_MS = 3_600_000;
 
 export async function startLinear(t) {
@@ -58,9 +57,17 @@ class Linear {
   requests = [];
   /** The `body` and `signature` of each webhook, with a promise of the receiver's `response`. */
   deliveries = [];
+  /** The errors of the queries, variables and answers that do not fit the schema. */
+  violations = [];
+  /** The requests of an hour. */
+  requestsMax = 1_000_000;
   #schema = linearSchema();
   #faults = [];
-  #budget = { remaining: REQUESTS_LIMIT, resetAt: 0 };
+  #budget = { remaining: 0, resetAt: 0 };
+
+  constructor() {
+    this.workspace.onChange = (change) => this.#deliver(change);
+  }
 
   /** Allows `remaining` more requests until the budget is reset. Returns the time of the reset. */
   limit(remaining, resetInMs) {
@@ -79,12 +86,20 @@ class Linear {
 
   /** Sends a signed webhook for each later change. */
   addWebhook(url, secret) {
-    this.workspace.onChange = ({ actor, ...change }) => {
-      const body = JSON.stringify({ ...change, actor: { ...actor, type: "user" }, webhookTimestamp: Date.now() });
+    this.workspace.webhooks.push({ id: randomUUID(), url, secret, resourceTypes: ["Issue", "Comment"] });
+  }
+
+  #deliver({ actor, ...change }) {
+    const { id, name, email } = actor;
+    const isWanted = ({ teamId, resourceTypes }) =>
+      resourceTypes.includes(change.type) && [undefined, (change.data.issue ?? change.data).teamId].includes(teamId);
+    for (const { url, secret } of this.workspace.webhooks.filter(isWanted)) {
+      const body = JSON.stringify({ ...change, actor: { id, name, email, type: "user" }, webhookTimestamp: Date.now() });
       const signature = createHmac("sha256", secret).update(body).digest("hex");
       const headers = { "linear-event": change.type, "linear-delivery": randomUUID(), "linear-signature": signature };
-      this.deliveries.push({ body, signature, response: post(url, body, headers) });
-    };
+      // A receiver may be down.
+      this.deliveries.push({ body, signature, response: post(url, body, headers).catch((error) => ({ error })) });
+    }
   }
 
   async serve(request, response) {
@@ -108,18 +123,21 @@ class Linear {
     const actor = this.workspace.users.find(({ name }) => authorization === this.keys[name] || isBot(name));
     if (!actor) return errorAnswer(400, "authentication error", "AUTHENTICATION_ERROR", "Authentication required");
 
-    if (Date.now() >= this.#budget.resetAt) this.limit(REQUESTS_LIMIT, HOUR_MS);
+    if (Date.now() >= this.#budget.resetAt) this.limit(this.requestsMax, HOUR_MS);
     const isLimited = this.#budget.remaining === 0;
     const headers = {
-      "x-ratelimit-requests-limit": REQUESTS_LIMIT,
+      "x-ratelimit-requests-limit": this.requestsMax,
       "x-ratelimit-requests-remaining": isLimited ? 0 : --this.#budget.remaining,
       "x-ratelimit-requests-reset": this.#budget.resetAt,
     };
     if (isLimited) return { ...errorAnswer(400, "ratelimited", "RATELIMITED", "Rate limit exceeded"), headers };
 
     const [invalid] = validate(this.#schema, document);
+    if (invalid) this.violations.push(invalid.message);
     if (invalid) return { ...errorAnswer(400, "graphql error", "GRAPHQL_VALIDATION_FAILED", invalid.message), headers };
     const rootValue = this.workspace.resolvers(actor);
-    return { status: 200, headers, body: execute({ schema: this.#schema, document, variableValues, rootValue }) };
+    const body = execute({ schema: this.#schema, document, variableValues, rootValue });
+    this.violations.push(...(body.errors ?? []).filter(({ extensions }) => !extensions.userError).map(({ message }) => message));
+    return { status: 200, headers, body };
   }
 }

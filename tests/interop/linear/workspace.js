@@ -6,6 +6,9 @@ import { GraphQLError } from "graphql";
 
 const UUID_V4 = /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
 const PAGE_MAX = 250;
+/** The history lacks the changes in an issue's first minutes, and has one entry for an account's changes within this time. */
+const GROUPED_FOR_MS = 180_000;
+const FINAL_TYPES = ["completed", "canceled"];
 // The order differs from the positions, as it does in Linear.
 const STATES = [
   ["In Review", "started", 3],
@@ -16,21 +19,33 @@ const STATES = [
   ["Canceled", "canceled", 5],
 ];
 
-/** Has the teams ENG and OPS, the users `bot` and `ann`, and the labels Bug, Triaged, CI (ENG) and Pager (OPS). */
+/**
+ * Has the teams ENG and OPS, and the labels Bug, Triaged, CI (ENG) and Pager (OPS). `bot` is an administrator, `ann` and
+ * `dev` are members, and `guest` and `app` are what their names say.
+ */
 export class Workspace {
   teams = ["ENG", "OPS"].map((key) => ({ id: randomUUID(), key, name: `Team ${key}`, issueCount: 0 }));
   states = this.teams.flatMap((team) =>
     STATES.map(([name, type, position]) => ({ id: randomUUID(), team, name, type, position })),
   );
-  users = ["bot", "ann"].map((name) => ({ id: randomUUID(), name, email: `${name}@example.test` }));
+  users = ["bot", "ann", "dev", "guest", "app"].map((name) => ({
+    ...{ id: randomUUID(), name, displayName: name, email: `${name}@example.test` },
+    ...{ active: true, admin: name === "bot", guest: name === "guest", app: name === "app" },
+  }));
   labels = [];
-  /** Each issue has its `team`, `state`, `assignee`, `labelIds`, `comments` and `attachments`. */
+  /** Each issue has its `team`, `state`, `assignee`, `labelIds`, `comments`, `attachments`, `history` and `parent`. */
   issues = [];
+  /** In each, `issue` blocks `relatedIssue`, unless the `type` has become `related`. */
+  relations = [];
+  webhooks = [];
+  /** A lower number shortens the pages of the lists that grow, so that a caller has to follow them. */
+  pageSize = PAGE_MAX;
   /** Receives the `action`, `type`, `data`, `actor` and `updatedFrom` of each change. */
   onChange = () => {};
   #usedIds = new Set();
 
   constructor() {
+    for (const team of this.teams) team.states = (args) => page(this.states.filter((state) => state.team === team), args);
     for (const [name, teamKey] of [["Bug"], ["Triaged"], ["CI", "ENG"], ["Pager", "OPS"]]) this.addLabel(name, teamKey);
   }
 
@@ -53,35 +68,72 @@ export class Workspace {
     return found("Issue", this.issues, (issue) => issue.id === id || issue.identifier === id);
   }
 
+  /** Moves an issue's past back, so that its next change gets an entry of its own in the history. */
+  age(issue) {
+    const earlier = (date) => new Date(Date.parse(date) - GROUPED_FOR_MS).toISOString();
+    issue.agedAt = earlier(issue.agedAt ?? issue.createdAt);
+    for (const entry of issue.history) entry.agedAt = earlier(entry.agedAt ?? entry.createdAt);
+  }
+
   /** The root value of a request by `actor`. */
   resolvers(actor) {
     const comments = () => this.issues.flatMap((issue) => issue.comments);
     const succeeded = (result) => ({ success: true, lastSyncId: 1, ...result });
+    const forAdmin = (resolve) => (args) => {
+      if (!actor.admin) throw forbidden("Invalid role: admin required");
+      return resolve(args);
+    };
     return {
       viewer: actor,
       teams: (args) => page(this.teams, args),
       workflowStates: (args) => page(this.states, args),
       issueLabels: (args) => page(this.labels, args),
       users: (args) => page(this.users, args),
-      issues: (args) => page(this.issues.toReversed(), args),
+      issues: (args) => {
+        const { nodes, pageInfo } = this.#shortPage(this.issues.toReversed(), args);
+        return { nodes: nodes.map((issue) => this.#withPages(issue)), pageInfo };
+      },
       issue: ({ id }) => this.#withPages(this.issue(id)),
       comment: ({ id }) => found("Comment", comments(), (comment) => comment.id === id),
       issueCreate: ({ input }) => succeeded({ issue: this.#createIssue(input, actor) }),
       issueUpdate: ({ id, input }) => succeeded({ issue: this.#updateIssue(this.issue(id), input, actor) }),
       commentCreate: ({ input }) => succeeded({ comment: this.#createComment(input, actor) }),
       attachmentCreate: ({ input }) => succeeded({ attachment: this.#attach(input) }),
+      issueDelete: ({ id }) => succeeded({ entity: this.#trash(this.issue(id), actor) }),
+      commentUpdate: ({ id, input }) => {
+        const comment = byId("Comment", comments(), id);
+        if (comment.user !== actor) throw forbidden("Only its author can edit a comment");
+        return succeeded({ comment: Object.assign(comment, { body: edited(input.body) }) });
+      },
+      issueLabelCreate: ({ input: { name, teamId } }) => {
+        const team = byId("Team", this.teams, teamId);
+        if (this.labels.some((label) => label.name === name && [null, team].includes(label.team))) throw inputError("Duplicate label name");
+        return succeeded(this.addLabel(name, team.key));
+      },
+      issueRelationCreate: ({ input }) => succeeded({ issueRelation: this.#relate(input) }),
+      issueRelationDelete: ({ id }) => succeeded(remove("IssueRelation", this.relations, id)),
+      webhooks: forAdmin((args) => this.#shortPage(this.webhooks, args)),
+      webhookCreate: forAdmin(({ input }) => succeeded({ webhook: this.webhooks[this.webhooks.push({ id: randomUUID(), ...input }) - 1] })),
+      webhookDelete: forAdmin(({ id }) => succeeded(remove("Webhook", this.webhooks, id))),
     };
   }
 
   #withPages(issue) {
     const labels = (args) => page(this.labelsOf(issue), args);
-    return { ...issue, labels, comments: (args) => page(issue.comments.toReversed(), args) };
+    const newestFirst = (all) => (args) => this.#shortPage(all.toReversed(), args);
+    const inverseRelations = newestFirst(this.relations.filter(({ relatedIssue }) => relatedIssue === issue));
+    return { ...issue, labels, inverseRelations, comments: newestFirst(issue.comments), history: newestFirst(issue.history) };
+  }
+
+  #shortPage(all, { first = 50, ...args }) {
+    return page(all, { ...args, first: first > PAGE_MAX ? first : Math.min(first, this.pageSize) });
   }
 
   #createIssue({ id, teamId, ...input }, actor) {
     const team = byId("Team", this.teams, teamId);
     const state = this.states.find((each) => each.team === team && each.type === "backlog");
-    const issue = { team, state, priority: 0, assignee: null, labelIds: [], comments: [], attachments: [] };
+    const issue = { team, state, priority: 0, assignee: null, labelIds: [], comments: [], attachments: [], history: [] };
+    Object.assign(issue, { creator: actor, createdAt: now(), updatedAt: now() });
     Object.assign(issue, this.#changes(issue, input), { id: this.#claimId("Issue", id) });
     issue.identifier = `${team.key}-${++team.issueCount}`;
     issue.url = `https://linear.example.test/acme/issue/${issue.identifier}`;
@@ -92,30 +144,74 @@ export class Workspace {
 
   #updateIssue(issue, input, actor) {
     const before = this.#payload(issue);
-    const data = this.#payload(Object.assign(issue, this.#changes(issue, input)));
+    const data = this.#payload(Object.assign(issue, this.#changes(issue, input), { updatedAt: now() }));
     const differs = ([name, value]) => JSON.stringify(value) !== JSON.stringify(data[name]);
     const updatedFrom = Object.fromEntries(Object.entries(before).filter(differs));
+    this.#record(issue, updatedFrom, actor);
+    this.#releaseBlocked(issue);
     this.onChange({ action: "update", type: "Issue", data, actor, updatedFrom });
     return issue;
   }
 
-  #changes(issue, { stateId, assigneeId, labelIds, addedLabelIds = [], removedLabelIds = [], ...changes }) {
+  #record(issue, old, actor) {
+    const isRecent = ({ createdAt, agedAt = createdAt }) => Date.now() < Date.parse(agedAt) + GROUPED_FOR_MS;
+    if (isRecent(issue) || Object.keys(old).length === 0) return;
+    const last = issue.history.at(-1);
+    if (last?.actor !== actor || !isRecent(last)) {
+      issue.history.push({ id: randomUUID(), createdAt: now(), actor, fromLabelIds: old.labelIds ?? issue.labelIds });
+    }
+    const entry = issue.history.at(-1);
+    Object.assign(entry, {
+      ...{ updatedAt: now(), addedLabelIds: issue.labelIds.filter((id) => !entry.fromLabelIds.includes(id)) },
+      ...("state" in old && { toState: issue.state }),
+      ...("title" in old && { toTitle: issue.title }),
+      ...("description" in old && { updatedDescription: true }),
+    });
+  }
+
+  #releaseBlocked(issue) {
+    if (!FINAL_TYPES.includes(issue.state.type)) return;
+    for (const relation of this.relations.filter((each) => each.issue === issue)) relation.type = "related";
+  }
+
+  #trash(issue, actor) {
+    Object.assign(issue, { trashed: true, archivedAt: now(), updatedAt: now() });
+    this.relations = this.relations.filter((each) => each.issue !== issue && each.relatedIssue !== issue);
+    this.onChange({ action: "remove", type: "Issue", data: this.#payload(issue), actor });
+    return issue;
+  }
+
+  /** Two issues have at most one relation, which dates neither of them. */
+  #relate({ issueId, relatedIssueId, type }) {
+    const pair = [this.issue(issueId), this.issue(relatedIssueId)];
+    if (pair[0] === pair[1]) throw inputError("An issue cannot be related to itself");
+    this.relations = this.relations.filter(({ issue, relatedIssue }) => !pair.includes(issue) || !pair.includes(relatedIssue));
+    this.relations.push({ id: randomUUID(), type, issue: pair[0], relatedIssue: pair[1] });
+    return this.relations.at(-1);
+  }
+
+  #changes(issue, { stateId, assigneeId, parentId, labelIds, addedLabelIds = [], removedLabelIds = [], ...changes }) {
     const isUsable = ({ team }) => team === null || team === issue.team;
     if (stateId !== undefined) changes.state = byId("WorkflowState", this.states.filter(isUsable), stateId);
     if (assigneeId !== undefined) changes.assignee = assigneeId && byId("User", this.users, assigneeId);
+    if (parentId) changes.parent = this.issue(parentId);
+    if (changes.description) changes.description = edited(changes.description);
     if (removedLabelIds.some((id) => !issue.labelIds.includes(id))) throw inputError("Label not on issue");
     const ids = [...(labelIds ?? issue.labelIds), ...addedLabelIds].filter((id) => !removedLabelIds.includes(id));
-    changes.labelIds = ids.map((id) => byId("IssueLabel", this.labels.filter(isUsable), id).id);
+    changes.labelIds = [...new Set(ids)].map((id) => byId("IssueLabel", this.labels.filter(isUsable), id).id);
     const exclusive = this.labelsOf(changes).filter(({ parent }) => parent && parent.groupType !== "multiSelect");
     if (new Set(exclusive.map(({ parent }) => parent)).size < exclusive.length) throw inputError("Labels of one group");
     return changes;
   }
 
-  #createComment({ id, issueId, body }, actor) {
-    const issue = this.issue(issueId);
-    const comment = { id: this.#claimId("Comment", id), body, issue, user: actor, createdAt: new Date().toISOString() };
+  /** A comment does not date its issue. */
+  #createComment({ id, issueId, body: text }, actor) {
+    const [issue, body] = [this.issue(issueId), edited(text)];
+    const comment = { id: this.#claimId("Comment", id), body, issue, user: actor, createdAt: now() };
     issue.comments.push(comment);
-    this.onChange({ action: "create", type: "Comment", data: { id: comment.id, body, issueId: issue.id }, actor });
+    const { identifier, title, url, teamId, team } = this.#payload(issue);
+    const data = { id: comment.id, body, issueId: issue.id, issue: { id: issue.id, identifier, title, url, teamId, team } };
+    this.onChange({ action: "create", type: "Comment", data, actor });
     return comment;
   }
 
@@ -148,6 +244,11 @@ export class Workspace {
   }
 }
 
+const now = () => new Date().toISOString();
+
+/** Linear stores a text in the format of its editor, which has no HTML comments. */
+const edited = (text) => text.replaceAll(/\n*^<!--.*?-->/gms, "");
+
 function page(all, { filter = {}, first = 50, after, includeArchived }) {
   if (first > PAGE_MAX) throw inputError("Argument Validation Error", `first must not be greater than ${PAGE_MAX}.`);
   const matching = all.filter((each) => matches(each, filter) && (includeArchived || !each.archivedAt));
@@ -161,6 +262,8 @@ function matches(value, filter) {
   const comparators = {
     eq: (operand) => value === operand,
     eqIgnoreCase: (operand) => value.toLowerCase() === operand.toLowerCase(),
+    gte: (operand) => Date.parse(value) >= Date.parse(operand),
+    some: (operand) => value.some((each) => matches(each, operand)),
     in: (operand) => operand.includes(value),
     null: (operand) => (value === null) === operand,
     or: (operand) => operand.some((each) => matches(value, each)),
@@ -173,10 +276,19 @@ function byId(type, all, id) {
   return found(type, all, (each) => each.id === id);
 }
 
+function remove(type, all, id) {
+  all.splice(all.indexOf(byId(type, all, id)), 1);
+  return { entityId: id };
+}
+
 function found(type, all, isWanted) {
   const entity = all.find(isWanted);
   if (!entity) throw inputError(`Entity not found: ${type}`, `Could not find referenced ${type}.`);
   return entity;
+}
+
+function forbidden(message) {
+  return new GraphQLError(message, { extensions: { type: "forbidden", code: "FORBIDDEN", userError: true } });
 }
 
 function inputError(message, userPresentableMessage) {

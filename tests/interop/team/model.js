@@ -23,7 +23,9 @@ export async function startModel(t, scripts) {
   function answer(request) {
     const blocksOf = (wanted) => request.body.messages.flatMap(({ role, content }) => (role === wanted ? content : []));
     const prompts = blocksOf("user").map((block) => block.text ?? block).join("\n");
-    const key = Object.keys(scripts).find((each) => prompts.includes(taskOf(each)));
+    // A prompt may quote other issues after its own.
+    const placeOf = (each) => prompts.indexOf(taskOf(each));
+    const [key] = Object.keys(scripts).filter((each) => placeOf(each) >= 0).sort((one, other) => placeOf(one) - placeOf(other));
     if (key === undefined) {
       model.strays.push(prompts);
       return { text: "I do not know this task." };

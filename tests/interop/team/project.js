@@ -52,9 +52,10 @@ export function startAgentWorker(t, model, name) {
 
 /**
  * `protection` is Gitea's rule for `main`. With `usesActions`, the repository has only `files` and the file for issues.
+ * `flags` are those of `orc repo add`, and `setUp(repo)` may run further commands as an administrator.
  * After this call, the test has only a viewer's token for the cluster.
  */
-export async function startProject(t, { files = {}, protection = {}, grants = "agent,repo.land", usesActions = false } = {}) {
+export async function startProject(t, { files = {}, protection = {}, grants = "agent,repo.land", usesActions = false, flags, setUp } = {}) {
   // The courier stands in for a load balancer in front of the nodes.
   const [gitea, courier] = await Promise.all([startGitea(t, { hasActions: usesActions }), startCourier(t, cluster)]);
   const repo = await gitea.repository("shop", { ...(usesActions ? {} : FILES), ".orc/issue.yaml": shownIn("README.md", "repo.land"), ...files });
@@ -66,9 +67,10 @@ export async function startProject(t, { files = {}, protection = {}, grants = "a
   await repo.call("POST", "/branch_protections", { rule_name: "main", enable_push: true, ...protection });
   const label = await repo.call("POST", "/labels", { name: "agent", color: "#3b4cca" });
   const token = await gitea.token("bot", ["write:repository", "write:issue", "read:user"]);
-  await connect(cluster, { url: repo.url, owner: { token } }, [`--grant-actions=${grants}`, ...courier.flags]);
-  if (usesActions) await orc("repo", "set", repo.name, "--agent-fork=auto");
   startWorker(t, {}, ["--name=repo", "--allow=repo"]);
+  await connect(cluster, { url: repo.url, owner: { token } }, [...(flags ?? [`--grant-actions=${grants}`]), ...courier.flags]);
+  if (usesActions && !flags) await orc("repo", "set", repo.name, "--agent-fork=auto");
+  await setUp?.(repo);
   const asAdmin = { authorization: `Bearer ${cluster.env.ORC_TOKEN}` };
   cluster.env.ORC_TOKEN = await cluster.token("viewer");
   const auditSince = async (seq) => (await cluster.call("GET", `/access/log?since=${seq}&limit=500`, undefined, asAdmin)).items;
@@ -90,14 +92,13 @@ async function establish(gitea, repo) {
 }
 
 class Project {
-  #users;
   #label;
   #readAudit;
   #lastPush = Promise.resolve();
 
   constructor(repo, users, label, readAudit) {
     this.repo = repo;
-    this.#users = users;
+    this.users = users;
     this.#label = label;
     this.#readAudit = readAudit;
   }
@@ -137,7 +138,7 @@ class Project {
   /** `event` is `APPROVED`, `REQUEST_CHANGES` or `COMMENT`. */
   review({ number, sha }, author, event, body = "", lines = []) {
     const comments = lines.map(({ path, line, body }) => ({ path, body, new_position: line }));
-    return this.repo.call("POST", `/pulls/${number}/reviews`, { event, body, comments, commit_id: sha }, this.#users[author]);
+    return this.repo.call("POST", `/pulls/${number}/reviews`, { event, body, comments, commit_id: sha }, this.users[author]);
   }
 
   /** Gitea lists a review as a draft while it stores the comments. */
@@ -146,7 +147,7 @@ class Project {
   }
 
   say(number, author, body) {
-    return this.repo.call("POST", `/issues/${number}/comments`, { body }, this.#users[author]);
+    return this.repo.call("POST", `/issues/${number}/comments`, { body }, this.users[author]);
   }
 
   async comments(number) {
