@@ -176,7 +176,9 @@ impl Turn<'_> {
     /// API checks whether it would repeat a step with `effects`.
     async fn plan_retry(&self, item: &WorkItem) -> Result<Option<Box<CreateRun>>, RepositoryError> {
         let (cluster, ticket) = (&self.service.cluster, &item.ticket);
+        // A planner needs the present tasks, which only the text of a new run has.
         let is_wanted = ticket.request.as_ref().is_some_and(|request| request.resumes)
+            && item.plan.is_none()
             && item.pulls.iter().all(|pull| !pull.is_closed || pull.merged_as.is_some());
         let last = item.run.as_ref().filter(|last| {
             is_wanted && last.digest == ticket.digest && last.end != Some(RunStatus::Completed)
