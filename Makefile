@@ -55,7 +55,7 @@ packages: ## a .deb, a portable .tar.gz and an image, in target/dist; ONLY="deb 
 
 NPM_UI := npm --prefix ui
 
-dashboard: ## builds ui/dist from ui/web; commit both. Needs Node.js 20.19
+dashboard: ## builds ui/dist from ui/web; commit both. Needs Node.js 26
 	$(NPM_UI) ci --prefer-offline --no-audit --no-fund
 	$(NPM_UI) run build
 

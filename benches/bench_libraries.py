@@ -83,7 +83,7 @@ def positive(text: str) -> int:
 
 def build_workers(folder: Path) -> list[Worker]:
     """Returns the workers, beginning with the one to which the others are compared."""
-    cargo, node = install.which("cargo", "rustup"), install.which("node", "Node.js 18 or newer")
+    cargo, node = install.which("cargo", "rustup"), install.which("node", "Node.js 26 or newer")
     build = [cargo, "build", "--release", "--target-dir", folder / "cargo"]
     install.run("the Rust worker", build, PROGRAMS, install.BUILD_PATIENCE_S)
     python = folder / "venv" / "bin" / "python"

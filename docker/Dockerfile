@@ -1,7 +1,7 @@
 # Builds an orc node from source. The node runs as a dedicated user on a slim base image.
 # Builds with BuildKit and with the legacy builder: docker build -f docker/Dockerfile -t orc .
 
-ARG BUILD_IMAGE=rust:1.95-bookworm
+ARG BUILD_IMAGE=rust:1.100-bookworm
 ARG RUNTIME_IMAGE=debian:bookworm-slim
 
 FROM ${BUILD_IMAGE} AS build

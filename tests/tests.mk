@@ -47,12 +47,12 @@ interfaces: test-programs ## whether programs for each release still work: libra
 
 libraries: test-js test-python conformance test-packages ## the four below
 
-# OLDEST=folder names the `node` and `python` of the oldest supported versions, for the libraries' own tests.
 test-js: test-programs ## lints, types and tests of the JavaScript library
 	npm --prefix client/js ci --prefer-offline --no-audit --no-fund
 	npm --prefix client/js run lint
-	$(WITH_ORC) cd client/js; JUNIT=$(REPORT) timeout 30m $(OLDEST:%=%/)node tests/run.js
+	$(WITH_ORC) cd client/js; JUNIT=$(REPORT) timeout 30m node tests/run.js
 
+# OLDEST=folder names the `python` of the oldest supported version.
 test-python: test-programs ## lints, types and tests of the Python library
 	cd client/python; $(IN_PYTHON_ENV) sh -c 'ruff check --no-cache && ruff format --no-cache --check && mypy --cache-dir=/dev/null'
 	$(WITH_ORC) cd client/python; $(IN_PYTHON_ENV) timeout 15m $(OLDEST:%=%/)python -m $(PYTEST)

@@ -4,7 +4,7 @@
 set -euo pipefail
 fail() { echo "error: $*" >&2; exit 1; }
 
-command -v "${CARGO:-cargo}" >/dev/null || fail "cargo is missing. Install Rust 1.95 or newer, for example with rustup"
+command -v "${CARGO:-cargo}" >/dev/null || fail "cargo is missing. Install Rust 1.100 or newer, for example with rustup"
 
 found() { for pattern; do compgen -G "$pattern" >/dev/null && return; done; }
 has_libclang() {

@@ -47,7 +47,7 @@ def restate():
 
 
 def bullmq():
-    server, node = apt("redis-server", "redis-server"), which("node", "Node.js 20 or newer")
+    server, node = apt("redis-server", "redis-server"), which("node", "Node.js 26 or newer")
     modules = npm("bullmq", {"bullmq": BULLMQ, "ioredis": IOREDIS})
     redis = version_of([server, "--version"]).partition("v=")[2].split()[0]
     tools = {"redis-server": server, "node": node, "home": modules.parent, "bullmq.mjs": DRIVERS / "bullmq.mjs"}
@@ -98,7 +98,7 @@ def npm(folder, packages):
         say(f"installing {' '.join(wanted)} with npm")
         modules.parent.mkdir(parents=True, exist_ok=True)
         options = ["--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"]
-        command = [which("npm", "Node.js 20 or newer"), "install", "--prefix", modules.parent, *options, *wanted]
+        command = [which("npm", "Node.js 26 or newer"), "install", "--prefix", modules.parent, *options, *wanted]
         run(folder, command, output=subprocess.DEVNULL)
     return modules
 

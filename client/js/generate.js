@@ -19,7 +19,7 @@ buildSync({
   banner: { js: '// Generated from ../src. Do not edit: run `npm run fix`.' },
   bundle: true,
   platform: 'node',
-  target: 'node18',
+  target: 'node26',
   keepNames: true,
   logOverride: { 'empty-import-meta': 'silent' },
 });

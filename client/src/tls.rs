@@ -46,7 +46,7 @@ pub fn is_untrusted(error: &(dyn std::error::Error + 'static)) -> bool {
 #[must_use]
 pub fn fingerprint(pem: &str) -> Option<String> {
     let certificate = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
-    Some(format!("sha256:{:x}", Sha256::digest(certificate)))
+    Some(format!("sha256:{}", hex::encode(Sha256::digest(certificate))))
 }
 
 /// Asks a node for the authorities of its cluster, and returns one PEM text for each. The request carries no

@@ -205,8 +205,7 @@ impl Prepared<'_> {
             let list =
                 self.dir.workspace.as_ref().map(|workspace| workspace.private.join(crate::checkout::LIST));
             let listed_at = list.and_then(|list| list.metadata().ok()?.modified().ok());
-            self.checked_out_at =
-                Some(listed_at.unwrap_or_else(SystemTime::now)).filter(|_| setup.restored.is_none());
+            self.checked_out_at = setup.restored.is_none().then(|| listed_at.unwrap_or_else(SystemTime::now));
         }
         let (early, late): (Vec<_>, Vec<_>) =
             setup.cache.iter().partition(|cache| cache.key_files.is_empty());

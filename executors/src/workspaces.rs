@@ -118,7 +118,7 @@ impl Workspaces {
 
     /// The value of [`abilities::PATHS_LABEL`].
     pub(crate) fn paths_id(&self) -> String {
-        format!("{:.12x}", Sha256::digest(self.0.base.as_os_str().as_encoded_bytes()))
+        format!("{:.12}", hex::encode(Sha256::digest(self.0.base.as_os_str().as_encoded_bytes())))
     }
 
     /// Gives an empty workspace the path `wanted` if this worker can offer it, and otherwise a path of its own.

@@ -6,7 +6,7 @@ use core::ops::Range;
 /// The first byte of a terminal code.
 pub const ESC: u8 = 0x1b;
 /// The first bytes of the escape sequences that [`decode_escape`] decodes.
-const ESCAPE_START: [u8; 5] = [b'\\', b'%', b'&', b'+', b'\''];
+const ESCAPE_START: [u8; 5] = *b"\\%&+'";
 /// Nested escapes are decoded up to this depth.
 const NESTED_ESCAPES_MAX: usize = 4;
 

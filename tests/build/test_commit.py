@@ -14,7 +14,7 @@ FILES = {
         [workspace]
         resolver = "3"
         members = ["node"]
-        package = { version = "1.0.0", edition = "2024", rust-version = "1.95", license = "MIT", publish = false }
+        package = { version = "1.0.0", edition = "2024", rust-version = "1.100", license = "MIT", publish = false }
         lints = {}
     """,
     "node/Cargo.toml": """

@@ -109,7 +109,7 @@ describe("the host's own CI", { concurrency: true }, () => {
     assert.match(await pull.answer(), /^\d{3,}\n.*test refund keeps the tax failed.*expected 119, got 100/s);
     assert.match((await host.repository.statuses(red))["orc/ci.yaml (pull request)"].description, /^refund keeps the tax failed at step test/);
     const { id } = await runOf(cluster, host.repository, red);
-    assert.match(await orc("runs", "explain", id), /Failed tests of test:\n +refund keeps the tax\n +expected 119, got 100/);
+    assert.match(await orc("runs", "explain", id), /Failed tests of test:\n +refund keeps the tax\n +Error: expected 119, got 100/);
     assert.match((await cluster.orc(["runs", "watch", id])).output, /refund keeps the tax/);
   });
 });

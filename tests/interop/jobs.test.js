@@ -46,7 +46,7 @@ describe("a job", { concurrency: 3 }, () => {
     const runId = await team.push([{ id: "check", run: `trap 'exit 0' TERM; ${GATE}; exit 3` }]);
     await team.awaitLines("waiting", 1);
     const processes = await eventually("the processes are listed", () => descendants(worker.child.pid));
-    spawnSync("kill", [worker.child.pid, ...processes.sort((a, b) => a - b)], { shell: true });
+    spawnSync(`kill ${worker.child.pid} ${processes.sort((a, b) => a - b).join(" ")}`, { shell: true });
     team.worker("two");
     team.openGate();
     assert.equal((await team.assertEnds(runId, "failed")).error.code, "EXIT_3");

@@ -135,7 +135,6 @@ async function start(t, { program, args, env, folder, port }) {
 
 async function isReady(url) {
   try {
-    // In Node.js 20, the first fetch of a process hangs if a starting server closes the connection at once.
     return (await fetch(`${url}/readyz`, { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) })).ok;
   } catch {
     return false;

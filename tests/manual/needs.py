@@ -12,8 +12,7 @@ ESSENTIAL = {
     "bash", "cat", "cp", "cut", "dirname", "echo", "env", "grep", "install", "ls", "mkdir", "mv", "rm", "sed", "sh",
     "sleep",
 }  # fmt: skip
-# The programs whose Debian package has another name.
-PACKAGES = {"node": "nodejs"}
+NODE_MIN = 26
 
 
 class Skipped(Exception):
@@ -29,9 +28,12 @@ def need(is_met: object, description: str) -> None:
 def find_program(name: str) -> str:
     """A missing program fails the page if the README asks for it, and otherwise skips the page."""
     path = shutil.which(name) or ""
-    if name in ESSENTIAL or PACKAGES.get(name, name) in readme_packages():
+    if name in ESSENTIAL or name in readme_packages():
         require(path, f"`{name}` is not on PATH: install the packages that the README lists")
     need(path, f"`{name}` on PATH")
+    if name == "node":
+        version = subprocess.run([path, "--version"], capture_output=True, text=True, timeout=60, check=True).stdout
+        need(int(version.lstrip("v").split(".")[0]) >= NODE_MIN, f"Node.js {NODE_MIN} or newer")
     return path
 
 

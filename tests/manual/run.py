@@ -12,7 +12,7 @@ Each page gets its own temporary folder and loopback ports. The code blocks of a
 A page can start only the programs that its scenario allows. If the machine lacks one that the README does not list,
 the page is skipped.
 
-The pages in docs/libraries use the libraries of this checkout. They need Node.js 18 or newer, and this program must
+The pages in docs/libraries use the libraries of this checkout. They need Node.js 26 or newer, and this program must
 run in a Python that has `httpx` and `websockets`.
 
 MANUAL_TIMEOUT sets the seconds to wait for one command or condition (default: 120).

@@ -1,7 +1,6 @@
 """The JavaScript library in an empty folder, from a packed file and from a git URL."""
 
 import json
-import os
 import shutil
 from pathlib import Path
 
@@ -90,12 +89,10 @@ def test_typescript_compiles_to_commonjs_that_runs(project: Project, tsc: Path, 
     project.run(f"{tsc} --strict --noEmit --target es2022 --module node16 double.ts")
     # With `commonjs`, TypeScript 5 ignores the field `exports`.
     project.run(f"{commonjs_tools}/tsc --strict --skipLibCheck --target es2022 --module commonjs double.ts")
-    oldest = os.environ.get("OLDEST")
-    node = f"{oldest}/node" if oldest else "node --no-experimental-require-module"
-    assert project.run(f"""{node} -e 'require("./double.js").double(21).then(console.log)'""") == "42\n"
+    assert project.run("""node -e 'require("./double.js").double(21).then(console.log)'""") == "42\n"
 
 
-def test_require_and_import_give_the_same_classes_in_a_current_node(project: Project) -> None:
+def test_require_and_import_give_the_same_classes(project: Project) -> None:
     script = 'import("orc-client").then(({ Client }) => assert.equal(Client, require("orc-client").Client))'
     project.run(f"node -e '{script}'")
 

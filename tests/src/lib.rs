@@ -19,6 +19,9 @@ mod script_worker;
 mod turns;
 mod waits;
 
+// `Cargo.toml` says why this crate needs it.
+use num_traits as _;
+
 pub use check::{counted_once, equal_hashes, every_run_completed, started_once};
 pub use cluster::{Cluster, Options};
 pub use durable::{DurableLoad, DurableReport};

@@ -103,7 +103,7 @@ impl Probe {
         let acknowledged = Arc::new(Mutex::new(Vec::new()));
         let list = acknowledged.clone();
         let task = tokio::spawn(async move {
-            for number in 0u64.. {
+            for number in 0..u64::MAX {
                 let start = Instant::now();
                 if client.state().set("probe", number).await.is_ok() {
                     list.lock().unwrap_or_else(PoisonError::into_inner).push((start, Instant::now()));

@@ -32,7 +32,7 @@ const numberOf = (page: Page, text: string) =>
 async function scrollLines(page: Page, lines: number): Promise<void> {
   await page.getByRole('log').evaluate(async (box, pixels) => {
     const deadline = Date.now() + 60_000;
-    for (let left = pixels; left !== 0 && Date.now() < deadline; ) {
+    for (let left = pixels; left !== 0 && Date.now() < deadline;) {
       const before = box.scrollTop;
       box.scrollTop += left;
       left -= box.scrollTop - before;

@@ -105,7 +105,7 @@ where
 /// Waits until each operation is due, then sends its scheduled start time.
 fn send_scheduled_starts(rate: u32, until: Instant, starts: &mpsc::Sender<Instant>) {
     let begun = Instant::now();
-    for number in 0_u64.. {
+    for number in 0..u64::MAX {
         let intended = begun + Duration::from_secs_f64(number as f64 / f64::from(rate));
         if intended >= until {
             return;

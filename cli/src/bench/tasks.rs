@@ -80,7 +80,7 @@ async fn enqueue(
 }
 
 fn take_one(left: &AtomicU64) -> bool {
-    left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
+    left.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok()
 }
 
 async fn enqueue_one(client: &Client, payload: &Raw, recorder: &Recorder) -> Option<TaskHandle> {

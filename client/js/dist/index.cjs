@@ -749,7 +749,7 @@ var init_node = __esm({
     init_websocket();
     CONNECT_TIMEOUT = 4e3;
     IDLE_TIMEOUT = 6e4;
-    AGENT_OPTIONS = { keepAlive: true, timeout: IDLE_TIMEOUT, autoSelectFamily: true };
+    AGENT_OPTIONS = { keepAlive: true, timeout: IDLE_TIMEOUT };
     readFile2 = /* @__PURE__ */ __name((path2) => import_promises2.default.readFile(path2, "utf8"), "readFile");
     startDevCluster2 = /* @__PURE__ */ __name(async (dataDir) => (await Promise.resolve().then(() => (init_dev_cluster(), dev_cluster_exports))).start(dataDir), "startDevCluster");
     createHttp2 = /* @__PURE__ */ __name(async (ca) => {
@@ -1024,7 +1024,7 @@ function onTermination(react) {
 }
 __name(onTermination, "onTermination");
 function randomId() {
-  const words = globalThis.crypto?.getRandomValues(new Uint32Array(4)) ?? Uint32Array.from({ length: 4 }, () => Math.random() * 2 ** 32);
+  const words = crypto.getRandomValues(new Uint32Array(4));
   return Array.from(words, (word) => word.toString(16).padStart(8, "0")).join("");
 }
 __name(randomId, "randomId");

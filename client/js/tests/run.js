@@ -1,5 +1,5 @@
-// Runs the tests in the given folders and files, or all. Versions of Node disagree on what a folder means to
-// `node --test`, so this script names the files. Paths are relative to the package or to the working directory.
+// Runs the tests in the given folders and files, or all. `node --test` takes no folders, so this script
+// names the files. Paths are relative to the package or to the working directory.
 
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, statSync } from 'node:fs';

@@ -81,7 +81,7 @@ fn absence_of(state: &State, task: &Task) -> Absence {
     let latest = patience.max(stopped.unwrap_or(patience));
     let reassign = if is_exclusive { Reassign::Never } else { reassignment(state, task) };
     let until = match reassign {
-        _ if is_exclusive => Some(latest).filter(|_| !state.is_in_group(task)),
+        _ if is_exclusive => (!state.is_in_group(task)).then_some(latest),
         Reassign::Never => task.total_deadline().into_iter().chain([patience]).min(),
         Reassign::From(_) | Reassign::Now => limits_around(state, task).chain([latest]).min(),
     };

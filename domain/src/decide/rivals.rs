@@ -86,7 +86,7 @@ fn is_moving(step: StepContext<'_>) -> bool {
 /// Orders members that have taken stored signals or events within one millisecond.
 pub(super) fn arrival_of_input(member: StepContext<'_>) -> Option<(Option<usize>, Option<usize>)> {
     let StepContext { state, run, place, .. } = member;
-    let (owner, prefix) = Some(path_of(state, run)).filter(|_| state.has(RuleChange::SignalsAreKept))?;
+    let (owner, prefix) = state.has(RuleChange::SignalsAreKept).then(|| path_of(state, run))?;
     let is_inside = |path: &[(StepIx, u32)]| {
         path.strip_prefix(&prefix[..]).and_then(<[_]>::first).is_some_and(|step| step.0 == place)
     };

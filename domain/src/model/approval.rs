@@ -1,7 +1,7 @@
 //! What the request of an approval fixes for its decision and for the rest of its run. See decisions 063
 //! and 078.
 
-use alloc::{boxed::Box, collections::BTreeSet, format};
+use alloc::{boxed::Box, collections::BTreeSet};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -26,7 +26,7 @@ pub struct ShownDecision {
 impl Json {
     /// The SHA-256 hash of the text, as 64 hexadecimal digits.
     pub fn digest(&self) -> Text {
-        format!("{:x}", Sha256::digest(self.as_str())).into()
+        hex::encode(Sha256::digest(self.as_str())).into()
     }
 }
 

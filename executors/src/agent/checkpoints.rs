@@ -177,7 +177,7 @@ impl Checkpoints {
         let folder = StoredFolder { root, private: private.clone(), bytes_max: settings.bytes_max };
         let head = Head {
             provider: wanted.provider.to_owned(),
-            prompt_hash: format!("{:x}", Sha256::digest(wanted.prompt)),
+            prompt_hash: hex::encode(Sha256::digest(wanted.prompt)),
             root: dir.root.display().to_string(),
             ..Head::default()
         };

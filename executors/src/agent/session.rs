@@ -189,7 +189,7 @@ fn ends_with_outage(lines: &[u8]) -> bool {
 
 /// Returns a UUID of version 8.
 fn session_id(task: &str, attempt: u32, dir: &Path) -> String {
-    let hex = format!("{:x}", Sha256::digest(format!("{task} {attempt} {}", dir.display())));
+    let hex = hex::encode(Sha256::digest(format!("{task} {attempt} {}", dir.display())));
     format!("{}-{}-8{}-8{}-{}", &hex[..8], &hex[8..12], &hex[12..15], &hex[15..18], &hex[18..30])
 }
 

@@ -264,10 +264,12 @@ impl Inventory {
                 let file = self.listing.open(path).ok()?;
                 let mode = file.metadata().ok()?.permissions().mode() & 0o100;
                 hash.update(format!("\0{mode} {} ", entry.bytes));
-                io::copy(&mut file.take(entry.bytes), &mut hash).ok()?;
+                let mut writer = digest_io::IoWrapper(hash);
+                io::copy(&mut file.take(entry.bytes), &mut writer).ok()?;
+                hash = writer.0;
             }
         }
-        Some(format!("{:x}", hash.finalize()))
+        Some(hex::encode(hash.finalize()))
     }
 }
 

@@ -149,8 +149,8 @@ impl OuterFolder {
         let inside = repository.strip_prefix(&self.path);
         self.staying.extend(inside.map(|path| format!("./{}", globset::escape(&path.to_string_lossy()))));
         let key = [repository, &self.path].map(|path| path.as_os_str().as_bytes()).join(&0_u8);
-        let [record, needed] =
-            ["found", "needed"].map(|name| private.join(format!("{name}.{:x}", Sha256::digest(&key))));
+        let [record, needed] = ["found", "needed"]
+            .map(|name| private.join(format!("{name}.{}", hex::encode(Sha256::digest(&key)))));
         self.record = record;
         Aside::recover(self.open(), STORE_OUTSIDE).await?;
         let recorded = until_dropped(move |is_cancelled| {

@@ -185,9 +185,9 @@ async fn restore_lfs_pointers(own: &Path, listing: &Listing) -> io::Result<BTree
     let restored = until_dropped(move |is_cancelled| {
         let mut plain = BTreeSet::new();
         for path in paths.into_iter().take_while(|_| !is_cancelled()) {
-            let (copy, mut hash) = (own.join(&path), Sha256::new());
+            let (copy, mut hash) = (own.join(&path), digest_io::IoWrapper(Sha256::new()));
             let bytes = io::copy(&mut File::open(&copy)?, &mut hash)?;
-            if let Some(pointer) = pointers.get(&format!("{:x}", hash.finalize())) {
+            if let Some(pointer) = pointers.get(&hex::encode(hash.0.finalize())) {
                 fs::write(&copy, pointer)?;
             } else if bytes > LFS_POINTER_BYTES_MAX
                 || (bytes > 0 && hash_in_pointer(&fs::read(&copy)?).is_none())

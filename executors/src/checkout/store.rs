@@ -62,7 +62,7 @@ impl Contents {
     }
 
     pub(super) fn name(&self) -> String {
-        format!("{}-{:x}", self.depth, Sha256::digest(self.tips.concat()))
+        format!("{}-{}", self.depth, hex::encode(Sha256::digest(self.tips.concat())))
     }
 }
 
@@ -162,7 +162,7 @@ impl Store {
     }
 
     fn name(&self, kind: &str) -> String {
-        format!("{kind}-{:x}", Sha256::digest(&self.repository))
+        format!("{kind}-{}", hex::encode(Sha256::digest(&self.repository)))
     }
 }
 

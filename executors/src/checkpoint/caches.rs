@@ -76,7 +76,7 @@ impl CacheOrigin {
         entries(outdated).for_each(|path| add(0, as_path(path)));
         let name = Sha256::digest(serde_json::to_vec(&(self.area, &self.base, &self.patterns))?);
         fs::create_dir_all(private.join(NOTES))?;
-        write_whole(&private.join(NOTES).join(format!("{name:x}")), &note)
+        write_whole(&private.join(NOTES).join(hex::encode(name)), &note)
     }
 }
 

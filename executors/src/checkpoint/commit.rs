@@ -138,7 +138,7 @@ impl Origin {
         })?;
         let mut records = records.into_inner()?;
         records.rewind()?;
-        Ok(Stamps { records, digest: format!("{:x}", hash.finalize()), last_change })
+        Ok(Stamps { records, digest: hex::encode(hash.finalize()), last_change })
     }
 
     /// Visits the files of a fresh checkout that any later checkout has too.

@@ -99,7 +99,7 @@ impl ContainerEngine {
             is_podman: info["host"].is_object(),
             allows_gpus: false,
             owner: if is_rootless { (0, 0) } else { (geteuid().as_raw(), getegid().as_raw()) },
-            scope: format!("orc.scope={scope:.16x}"),
+            scope: format!("orc.scope={:.16}", hex::encode(scope)),
             data_folder: PathBuf::from(info["DockerRootDir"].as_str().unwrap_or_default()),
         })
     }

@@ -87,7 +87,7 @@ pub(crate) async fn pin(
     let fields = "--format=[{{json .ID}},{{json .RootFS.Layers}},{{json .Config}}]";
     let found = attempt.inspect(&["image", "inspect", fields, "--", &container.image]).await?;
     (container.image, container.pull) = (crate::text(found[0].clone()), false);
-    Ok(format!("{:x}", Sha256::digest(json!([found[1], found[2]["Env"]]).to_string())))
+    Ok(hex::encode(Sha256::digest(json!([found[1], found[2]["Env"]]).to_string())))
 }
 
 /// Like [`process::run`], but in a container. All containers are removed when the attempt ends, even if the

@@ -182,9 +182,9 @@ impl Selection {
         let mut files = BTreeMap::new();
         self.walk(is_cancelled, &mut |found| {
             if !found.kind.is_dir() {
-                let mut content = Sha256::new();
+                let mut content = digest_io::IoWrapper(Sha256::new());
                 io::copy(&mut self.open_target(found.path)?, &mut content)?;
-                files.insert(found.path.to_owned(), content.finalize());
+                files.insert(found.path.to_owned(), content.0.finalize());
             }
             Ok(())
         })?;

@@ -66,9 +66,9 @@ pub(super) fn parse(xml: &str, mut visit: impl FnMut(Case)) -> Result<(), Malfor
             Event::Text(text) => parser.add_text(&text),
             Event::CData(text) => parser.add_text(&text),
             // Entities that the file defines are never expanded.
-            Event::GeneralRef(name) => match resolve_predefined_entity(&String::from_utf8_lossy(&name)) {
-                Some(text) => parser.add_text(text.as_bytes()),
-                None => parser.add_text(String::from_iter(name.resolve_char_ref().ok().flatten()).as_bytes()),
+            Event::GeneralRef(name) => match resolve_predefined_entity(&name) {
+                Some(text) => parser.add_text(text),
+                None => parser.add_text(&String::from_iter(name.resolve_char_ref().ok().flatten())),
             },
             Event::Eof if !parser.has_suite => return Err(Malformed::OtherFormat),
             Event::Eof if parser.depth > 0 => return Err(Malformed::Incomplete),
@@ -83,17 +83,17 @@ impl Parser {
         self.depth += 1;
         match (element.local_name().as_ref(), &mut self.case) {
             _ if self.depth > DEPTH_MAX => return Err(Malformed::TooDeep),
-            (b"testsuites" | b"testsuite", _) => self.has_suite = true,
+            ("testsuites" | "testsuite", _) => self.has_suite = true,
             _ if !self.has_suite => return Err(Malformed::OtherFormat),
-            (b"testcase", case) => {
+            ("testcase", case) => {
                 let is_skipped =
                     matches!(attribute(element, "status")?.as_str(), "disabled" | "notrun" | "skipped");
                 *case = Some(Case { name: name_of(element)?, is_skipped, failure: None });
             }
-            (b"skipped", Some(case)) => case.is_skipped = true,
-            (kind @ (b"failure" | b"error"), Some(case)) if case.failure.is_none() => {
+            ("skipped", Some(case)) => case.is_skipped = true,
+            (kind @ ("failure" | "error"), Some(case)) if case.failure.is_none() => {
                 let summary = attribute(element, "message")?;
-                case.failure = Some(Failure { is_error: kind == b"error", summary, text: String::new() });
+                case.failure = Some(Failure { is_error: kind == "error", summary, text: String::new() });
                 self.is_in_failure = true;
             }
             _ => {}
@@ -101,9 +101,9 @@ impl Parser {
         Ok(())
     }
 
-    fn close(&mut self, element: &[u8]) -> Option<Case> {
+    fn close(&mut self, element: &str) -> Option<Case> {
         (self.depth, self.is_in_failure) = (self.depth.saturating_sub(1), false);
-        let case = self.case.take_if(|_| element == b"testcase")?;
+        let case = self.case.take_if(|_| element == "testcase")?;
         // pytest lists a failed test a second time if its teardown fails too.
         let is_repeated = self.last_failed.as_ref() == Some(&case.name)
             && case
@@ -114,11 +114,11 @@ impl Parser {
         (!is_repeated).then_some(case)
     }
 
-    fn add_text(&mut self, text: &[u8]) {
+    fn add_text(&mut self, text: &str) {
         if self.is_in_failure
             && let Some(Case { failure: Some(failure), .. }) = &mut self.case
         {
-            failure.text.push_str(&String::from_utf8_lossy(text));
+            failure.text.push_str(text);
         }
     }
 }

@@ -162,7 +162,7 @@ impl CachePart {
         if let Some(tag) = tag {
             identity = json!([identity, tag]);
         }
-        let digits = format!("{:x}", Sha256::digest(identity.to_string()));
+        let digits = hex::encode(Sha256::digest(identity.to_string()));
         format!("{digits:.8}:{key}")
     }
 }
@@ -296,7 +296,7 @@ impl Prepared<'_> {
     fn unfinished_archives_of(&self, part: &CachePart) -> Option<PathBuf> {
         let identity = format!("{} {}", part.patterns.join("\n"), self.folder_of(part.base).display());
         let workspace = self.dir.workspace.as_ref().filter(|_| !self.is_shared(part.base))?;
-        Some(workspace.private.join(format!("unpacking-{:x}", Sha256::digest(identity))))
+        Some(workspace.private.join(format!("unpacking-{}", hex::encode(Sha256::digest(identity)))))
     }
 
     /// The folder for which steps take turns to unpack.
@@ -318,7 +318,7 @@ impl Prepared<'_> {
             let selection = selection.following_links(self.folder_of(base));
             hash.update(self.unless_cancelled(files::hash(selection)).await?.map_err(files_failed)?);
         }
-        let digits = format!("{:x}", hash.finalize());
+        let digits = hex::encode(hash.finalize());
         let dash = if key.is_empty() || key.ends_with('-') { "" } else { "-" };
         Ok(format!("{key}{dash}{digits:.32}"))
     }
@@ -338,7 +338,7 @@ impl Prepared<'_> {
             self.job_began_at().map(|start| OwnWork { period: start..self.began_at, has_restored });
         let unfinished = self
             .unfinished_archives_of(part)
-            .map(|folder| folder.join(format!("{:x}", Sha256::digest(&found.sha256))));
+            .map(|folder| folder.join(hex::encode(Sha256::digest(&found.sha256))));
         let (before, is_shared) = (self.time_before_sources(), self.is_shared(part.base));
         Restoring { before, kept, is_absent, times, own_work, unfinished, is_shared }
     }
@@ -346,7 +346,13 @@ impl Prepared<'_> {
     /// This file exists once the workspace has restored the cache.
     fn marker_of(&self, part: &CachePart, found: &Artifact) -> Option<PathBuf> {
         let identity = format!("{} {}", found.sha256, self.folder_of(part.base).display());
-        Some(self.dir.workspace.as_ref()?.private.join(format!("cache-{:x}", Sha256::digest(identity))))
+        Some(
+            self.dir
+                .workspace
+                .as_ref()?
+                .private
+                .join(format!("cache-{}", hex::encode(Sha256::digest(identity)))),
+        )
     }
 
     /// A retry continues in the workspace of an earlier run, so the age of the folder counts there.

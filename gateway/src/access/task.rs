@@ -3,7 +3,7 @@
 
 use std::{iter::successors, sync::Arc};
 
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use orc_api::setup::TaskCredential;
 use orc_domain::{AccessMode, Permissions, Repeat, Run, RunId, StepIx, TaskId, Text, Token};
 use orc_runtime::tls::KeyId;

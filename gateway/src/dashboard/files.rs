@@ -81,7 +81,7 @@ impl File {
     pub(super) fn reply(&self, request: &HeaderMap) -> Reply {
         let is_text = self.media_type.ends_with("utf-8");
         let is_compressed = is_text && accepts(request, &header::ACCEPT_ENCODING, "gzip");
-        let hash = self.hash.get_or_init(|| format!("{:.32x}", Sha256::digest(&self.content)));
+        let hash = self.hash.get_or_init(|| format!("{:.32}", hex::encode(Sha256::digest(&self.content))));
         let tag = format!("\"{hash}{}\"", if is_compressed { "-gzip" } else { "" });
         // Some proxies make a tag weak.
         let is_held = items(request, &header::IF_NONE_MATCH)

@@ -88,7 +88,7 @@ impl Share {
             more == 0 || signed(more) <= free / 2 && (self.bytes == 0 || signed(bytes) <= most)
         };
         let less = |free: i64| fits(free).then(|| free - signed(more));
-        let taken = self.budget.free.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less).is_ok();
+        let taken = self.budget.free.try_update(Ordering::Relaxed, Ordering::Relaxed, less).is_ok();
         if taken {
             self.bytes += more;
         }

@@ -1,6 +1,6 @@
 //! Tests of webhooks. A signed call starts exactly one run per delivery.
 
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use reqwest::Method;
 use serde_json::json;
 use sha2::Sha256;

@@ -86,7 +86,7 @@ async fn acknowledged_writes_survive_the_death_of_the_leader() {
             let (replica, stop) = (cluster.places[place].node().clone(), stop.clone());
             tokio::spawn(async move {
                 let mut acknowledged = Vec::new();
-                for number in 0.. {
+                for number in 0..usize::MAX {
                     let name = format!("writer.{place}.{number}");
                     if one(&replica, set(&name, "true")).await.is_ok() {
                         acknowledged.push(name);

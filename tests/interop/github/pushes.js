@@ -28,7 +28,8 @@ export const advertisement = (repository) =>
 
 function parse(request) {
   const [commands, capabilities] = [[], []];
-  let [start, length] = [0, 0];
+  let start = 0;
+  let length;
   while ((length = parseInt(request.toString("ascii", start, start + 4), 16)) > 0) {
     const [command, offered = ""] = request.toString("utf8", start + 4, start + length).trim().split("\0");
     const [old, sha, ref] = command.split(" ");

@@ -6,13 +6,13 @@
 
 import { readFileSync } from "node:fs";
 
-import yaml from "js-yaml";
+import { load } from "js-yaml";
 
 const lists = ["checked.json", "from-sdk.json", "from-docs.json"].map((name) =>
   JSON.parse(readFileSync(new URL(name, import.meta.url), "utf8")),
 );
 const file = process.env.GITLAB_OPENAPI;
-const document = file && yaml.load(readFileSync(file, "utf8"), { json: true });
+const document = file && load(readFileSync(file, "utf8"), { json: true });
 
 /** Lists what the description lacks or forbids in a call such as `GET /projects/{id}`. */
 export function findings(route, { query, body }, answer) {

@@ -4,11 +4,11 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import yaml from "js-yaml";
+import { load } from "js-yaml";
 
 export const pathOf = (file) => join(fileURLToPath(new URL("../../..", import.meta.url)), file);
 export const read = (file) => readFileSync(pathOf(file), "utf8");
-export const readYaml = (file) => yaml.load(read(file));
+export const readYaml = (file) => load(read(file));
 
 export const alerts = readYaml("deploy/prometheus/alerts.yml").groups.flatMap((group) => group.rules);
 export const dashboard = JSON.parse(read("deploy/grafana/dashboards/orc.json"));

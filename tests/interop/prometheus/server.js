@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import yaml from "js-yaml";
+import { dump, load } from "js-yaml";
 
 import { eventually, startProgram, temporaryFolder } from "../cluster.js";
 import { HOST, freePorts } from "../servers.js";
@@ -28,7 +28,7 @@ export function openJob(cluster) {
 /** Returns the job that the guide shows for a cluster with access control, with a new token. */
 export async function secureJob(cluster) {
   const example = read("docs/integrations/prometheus.md").match(/```yaml\n(scrape_configs:.*?)```/s)[1];
-  const [job] = yaml.load(example).scrape_configs;
+  const [job] = load(example).scrape_configs;
   job.authorization.credentials_file = join(cluster.folder, "orc.token");
   writeFileSync(job.authorization.credentials_file, await cluster.token("metrics"));
   job.tls_config.ca_file = cluster.env.ORC_CA;
@@ -46,7 +46,7 @@ export async function startPrometheus(t, jobs) {
     rule_files: [pathOf("deploy/prometheus/alerts.yml")],
     scrape_configs: jobs,
   };
-  writeFileSync(join(folder, "prometheus.yml"), yaml.dump(config));
+  writeFileSync(join(folder, "prometheus.yml"), dump(config));
   const program = startProgram(t, "prometheus", [
     `--config.file=${folder}/prometheus.yml`,
     `--storage.tsdb.path=${folder}/data`,

@@ -24,7 +24,7 @@ const SCRIPTS = Object.fromEntries([
     `Sell ${name}`,
     [
       round(write(name, false), `We sell ${name}.`),
-      round(`grep -q 'not ok.*${name}' .git/checks/*.log && ${write(name, true)}`, "The test passes.", new RegExp(`- the shop sells ${name}`)),
+      round(`grep -q '✖.*${name}' .git/checks/*.log && ${write(name, true)}`, "The test passes.", new RegExp(`- the shop sells ${name}`)),
     ],
   ]),
 ]);

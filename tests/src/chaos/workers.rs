@@ -223,7 +223,7 @@ impl Attempt {
         };
         let path = format!("/tasks/{}/{how}", self.task);
         let deadline = Instant::now() + TIMEOUT;
-        for call in 1.. {
+        for call in 1..u64::MAX {
             let place = self.rng.usize(..self.harness.urls.len());
             let request = self.http.request(Method::POST, &self.harness.urls[place], &path);
             let request = request.header("idempotency-key", mark).json(&body);

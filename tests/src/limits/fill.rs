@@ -145,7 +145,7 @@ async fn tasks(harness: &Harness, client: &Client, size: u64) -> Result<u64> {
     let deadline = Instant::now() + WITHIN;
     let task = json!({"name": "waits", "action": LATER, "queueTimeout": 86_400_000});
     let task: ScheduleTask = serde_json::from_value(task).context("a task")?;
-    for number in 0.. {
+    for number in 0..u64::MAX {
         ensure!(Instant::now() < deadline, "{number} batches of {size} were taken within {WITHIN:?}");
         match client.tasks().schedule_batch(vec![task.clone(); usize::try_from(size)?]).await {
             Ok(made) => made.iter().for_each(|task| harness.tasks.add(task.id().to_owned())),

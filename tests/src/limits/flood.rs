@@ -29,7 +29,7 @@ pub const EXPECTED: [(&str, &str); 2] = [("connections in all", "503 OVERLOADED"
 
 /// Repeatedly opens a burst of connections. Each burst goes to the next node.
 pub async fn connections(harness: Arc<Harness>) {
-    for node in 0.. {
+    for node in 0..usize::MAX {
         sleep(BETWEEN_BURSTS).await;
         let url = harness.url(node);
         let opened: Vec<Result<_>> = join_all((0..BURST).map(|_| connect(url, address(PEER), 4 << 10))).await;
@@ -48,7 +48,7 @@ pub async fn connections(harness: Arc<Harness>) {
 
 /// Sends requests with more headers than a node accepts.
 pub async fn headers(harness: Arc<Harness>) {
-    for turn in 0.. {
+    for turn in 0..usize::MAX {
         sleep(Duration::from_secs(2)).await;
         let mut request = harness.request(reqwest::Method::GET, turn, "/cluster");
         for number in 0..80 {
@@ -62,7 +62,7 @@ pub async fn headers(harness: Arc<Harness>) {
 pub async fn big_writes(harness: Arc<Harness>) {
     let body = json!({"value": "v".repeat(VALUE)});
     let mut ticks = interval(BETWEEN_BIG);
-    for turn in 0.. {
+    for turn in 0..usize::MAX {
         ticks.tick().await;
         let path = format!("/state/keys/{BIG}.{}", turn % KEYS);
         write(&harness, "great values", turn, &path, &body).await;
@@ -73,7 +73,7 @@ pub async fn big_writes(harness: Arc<Harness>) {
 pub async fn small_writes(harness: Arc<Harness>) {
     let mut ticks = interval(BETWEEN_SMALL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    for turn in 0.. {
+    for turn in 0..usize::MAX {
         ticks.tick().await;
         let path = format!("/state/keys/{SMALL_KEYS}.{}", turn % KEYS);
         write(&harness, "small values", turn, &path, &json!({"value": turn})).await;

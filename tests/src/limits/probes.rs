@@ -129,7 +129,7 @@ async fn call(
 ) {
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    for turn in 0.. {
+    for turn in 0..usize::MAX {
         ticks.tick().await;
         let Some(path) = (kind.path)(&harness) else { continue };
         let mut request = own.request(kind.method.clone(), turn, &path);

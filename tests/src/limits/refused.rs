@@ -55,7 +55,7 @@ pub const OVER_LIMIT_CALLS: [OverLimitCall; 19] = [
 pub async fn send_repeatedly(harness: Arc<Harness>, over_limit: &'static OverLimitCall) {
     let mut ticks = interval(INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    for turn in 0.. {
+    for turn in 0..usize::MAX {
         ticks.tick().await;
         let Some(request) = (over_limit.call)(&harness, turn) else { continue };
         let (status, body) = answer(request).await;

@@ -17,7 +17,7 @@ beforeAll(async () => {
   for (const name of names) {
     await dashboard.apply(`{ name: ${name}, labels: { team: ${name} }, steps: [{ condition: "1 == 1" }] }`);
   }
-  for (let started = 0; started < RUN_COUNT; ) {
+  for (let started = 0; started < RUN_COUNT;) {
     const length = Math.min(RUNS_PER_ROUND, RUN_COUNT - started);
     await Promise.all(
       Array.from({ length }, (_, index) => dashboard.run({ workflow: names[index % names.length] })),
@@ -72,7 +72,7 @@ async function scroll(box: Element, { distance, speed }: { distance: number; spe
   const gapsMs: number[] = [];
   const startedAt = await nextFrame();
   let stalled = 0;
-  for (let last = startedAt; box.scrollTop < distance && last - startedAt < 120_000; ) {
+  for (let last = startedAt; box.scrollTop < distance && last - startedAt < 120_000;) {
     const now = await nextFrame();
     const wanted = Math.ceil(Math.min(box.scrollTop + (now - last) * speed, distance));
     box.scrollTop = wanted;

@@ -33,7 +33,7 @@ impl Compiled {
     pub fn set_cache_scope(&self, labels: &mut Labels, inputs: &Json, trigger: Option<&Json>) {
         let Some(template) = &self.definition.options.cache_scope else { return };
         let trigger = trigger.map_or("null", Json::as_str);
-        let hash = |text: &str| format!("{:x}", Sha256::digest(text));
+        let hash = |text: &str| hex::encode(Sha256::digest(text));
         let parsed = crate::json::parse_stored(trigger).unwrap_or_default();
         let scope = match text_before_run(template, &self.definition, inputs, &parsed) {
             Ok(scope) if scope.is_empty() => return,

@@ -313,7 +313,7 @@ fn name_step(
     taken: &mut BTreeSet<String>,
 ) {
     let mut id = position.path.to_owned();
-    for further in 2.. {
+    for further in 2..usize::MAX {
         if taken.insert(id.clone()) {
             break;
         }

@@ -173,17 +173,20 @@ impl Builder<'_> {
         let position =
             Some(Position { line: narrow(span.start.line()), column: narrow(span.start.col() + 1) });
         match event {
-            Event::DocumentStart(..) => {
+            Event::DocumentStart { .. } => {
                 self.document_at = position;
                 Ok(())
             }
             // A `---` at the end of a file begins an empty document.
-            Event::Scalar(text, ScalarStyle::Plain, ..)
+            Event::Scalar { value: text, style: ScalarStyle::Plain { .. }, .. }
                 if self.root.is_some() && matches!(&*text, "" | "~") =>
             {
                 Ok(())
             }
-            Event::Scalar(..) | Event::SequenceStart(..) | Event::MappingStart(..) | Event::Alias(_)
+            Event::Scalar { .. }
+            | Event::SequenceStart { .. }
+            | Event::MappingStart { .. }
+            | Event::Alias { .. }
                 if self.root.is_some() =>
             {
                 Err((
@@ -192,23 +195,28 @@ impl Builder<'_> {
                     "one file holds one workflow: a second document begins here".to_owned(),
                 ))
             }
-            Event::Scalar(text, style, anchor, tag) => {
-                if style == ScalarStyle::Plain && text == "<<" && self.begins_merge(position) {
+            Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
+                let is_plain = matches!(style, ScalarStyle::Plain { .. });
+                if is_plain && text == "<<" && self.begins_merge(position) {
                     return Ok(());
                 }
-                let node = self.scalar(&text, style, tag.as_deref(), position)?;
+                let node = self.scalar(&text, is_plain, tag.as_deref(), position)?;
                 self.remember_and_add(node, anchor)
             }
-            Event::SequenceStart(_, anchor, _) => self.open(Value::List(Vec::new()), position, anchor),
-            Event::MappingStart(_, anchor, _) => self.open(Value::Map(Vec::new()), position, anchor),
-            Event::SequenceEnd | Event::MappingEnd => match self.stack.pop() {
+            Event::SequenceStart { anchor_id: anchor, .. } => {
+                self.open(Value::List(Vec::new()), position, anchor)
+            }
+            Event::MappingStart { anchor_id: anchor, .. } => {
+                self.open(Value::Map(Vec::new()), position, anchor)
+            }
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => match self.stack.pop() {
                 Some(open) => {
                     let anchor = open.anchor;
                     self.remember_and_add(open.close(), anchor)
                 }
                 None => Ok(()),
             },
-            Event::Alias(anchor) => self.alias(anchor, position),
+            Event::Alias { anchor_id: anchor, .. } => self.alias(anchor, position),
             // The parser's event enum is non-exhaustive. The remaining events do not affect the tree.
             _ => Ok(()),
         }
@@ -226,17 +234,17 @@ impl Builder<'_> {
     fn scalar(
         &mut self,
         text: &str,
-        style: ScalarStyle,
+        is_plain: bool,
         tag: Option<&Tag>,
         position: Option<Position>,
     ) -> Result<Node, ParseError> {
-        if let Some(tag) = tag.filter(|tag| style == ScalarStyle::Plain && is_expression(tag, text)) {
+        if let Some(tag) = tag.filter(|tag| is_plain && is_expression(tag, text)) {
             // In `! success()`, YAML reads the lone `!` as a tag. Show the whole expression in the message.
             let tag = if tag.original() == "!" { format!("! {text}") } else { tag.original() };
             let message = format!("YAML takes `{tag}` for a tag: put the value in quotes, such as \"{tag}\"");
             return Err((position, code::SYNTAX, message));
         }
-        if style != ScalarStyle::Plain || tag.is_some_and(|tag| tag.is_yaml_core_schema_tag("str")) {
+        if !is_plain || tag.is_some_and(|tag| tag.is_yaml_core_schema_tag("str")) {
             return Ok(Node::new(Value::Text(text.to_owned()), position));
         }
         let value = plain(text).map_err(|message| (position, code::BAD_VALUE, message))?;

@@ -98,7 +98,7 @@ pub(super) static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| {
     let mut env = Env::stdlib();
     extensions::register(&mut env).expect("each function is defined once");
     for (name, arguments, function) in FUNCTIONS {
-        let any = (0..arguments).map(|_| DYN_TYPE).collect();
+        let any: Vec<_> = (0..arguments).map(|_| DYN_TYPE).collect();
         env.add_overload(name, name, any, function).expect("each function is defined once");
     }
     Arc::new(env)

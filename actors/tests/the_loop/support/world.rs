@@ -288,7 +288,7 @@ impl ReplicatedState for View {
 
     fn component(&self, id: &ComponentId) -> Option<Arc<Component>> {
         let fault = |left: usize| left.checked_sub(1);
-        let faults = self.world.faults.fetch_update(Ordering::AcqRel, Ordering::Acquire, fault);
+        let faults = self.world.faults.try_update(Ordering::AcqRel, Ordering::Acquire, fault);
         assert!(faults.is_err(), "a fault that the test asked for");
         let stale = self.world.stale_component.lock().clone();
         stale.or_else(|| self.world.state.lock().components.share(id))

@@ -114,7 +114,7 @@ async fn write(
 ) -> (Vec<Acknowledged>, u64) {
     let (mut node, mut connection, mut errors) = (caller % endpoints.len(), None, 0);
     let mut acknowledged = Vec::new();
-    for number in 0_u64.. {
+    for number in 0..u64::MAX {
         if stop.load(Ordering::Relaxed) {
             break;
         }

@@ -65,7 +65,7 @@ export class Feed {
   }
 
   async #pull() {
-    for (let end; ; ) {
+    for (let end; ;) {
       const since = this.#position;
       try {
         const { items, lastSeq } = await this.#client.events.page({

@@ -84,9 +84,7 @@ export function onTermination(react) {
 
 /** 128 random bits in hexadecimal. They need to be unique, not secret. */
 export function randomId() {
-  // Node 18 has no global `crypto`.
-  const words =
-    globalThis.crypto?.getRandomValues(new Uint32Array(4)) ??
-    Uint32Array.from({ length: 4 }, () => Math.random() * 2 ** 32);
+  // Browsers offer `crypto.randomUUID` only in secure contexts.
+  const words = crypto.getRandomValues(new Uint32Array(4));
   return Array.from(words, (word) => word.toString(16).padStart(8, '0')).join('');
 }

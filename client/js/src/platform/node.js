@@ -1,5 +1,5 @@
-// The platform of Node. It uses node:http, because `fetch` takes no private certificate authority, offers no
-// upgrade to WebSocket, and can hang in Node 20 if a server closes a new connection.
+// The platform of Node. It uses node:http, because `fetch` takes no private certificate authority and offers no
+// upgrade to WebSocket.
 
 import fs from 'node:fs/promises';
 import http from 'node:http';
@@ -15,8 +15,7 @@ import { acceptUpgrade, upgradeHeaders } from './websocket.js';
 const CONNECT_TIMEOUT = 4000;
 /** A node closes idle connections after 120 s. Closing them first avoids a race with the next request. */
 const IDLE_TIMEOUT = 60_000;
-// Without `autoSelectFamily`, Node 18 tries only one address of `localhost`.
-const AGENT_OPTIONS = { keepAlive: true, timeout: IDLE_TIMEOUT, autoSelectFamily: true };
+const AGENT_OPTIONS = { keepAlive: true, timeout: IDLE_TIMEOUT };
 
 /** @type {Platform['readFile']} */
 export const readFile = (path) => fs.readFile(path, 'utf8');

@@ -1,4 +1,5 @@
-// The client side of WebSocket (RFC 6455) for text, without extensions. Node has none before version 22.
+// The client side of WebSocket (RFC 6455) for text, without extensions.
+// Node's `WebSocket` cannot send pings or read the response that rejects an upgrade.
 
 import { createHash, randomBytes } from 'node:crypto';
 

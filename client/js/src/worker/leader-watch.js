@@ -53,7 +53,7 @@ export class LeaderWatch {
   async #searchWhenNeeded() {
     const { signal } = this.#life;
     const isNeeded = () => this.#isAtFollower || this.#isSilent;
-    for (let pause = PAUSE_MIN; !signal.aborted; ) {
+    for (let pause = PAUSE_MIN; !signal.aborted;) {
       const either = new TimeLimit(Number.POSITIVE_INFINITY, signal, this.#alarm.signal);
       await sleep(isNeeded() ? pause : Number.POSITIVE_INFINITY, either.signal);
       either.release();

@@ -2,7 +2,7 @@
 //! its secret as configuration.
 
 use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use serde::Deserialize;
 use sha2::Sha256;
 use warp::http::HeaderMap;

@@ -13,7 +13,7 @@ use crate::http::ApiRequest;
 const TICK: Duration = Duration::from_millis(50);
 
 pub async fn deliver(world: Rc<World>, mut rng: Rng) {
-    for batch in 0_u64.. {
+    for batch in 0..u64::MAX {
         sleep(TICK).await;
         for repository in &mut world.host.lock().repositories {
             for (index, event) in std::mem::take(&mut repository.outbox).into_iter().enumerate() {

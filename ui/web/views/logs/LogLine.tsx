@@ -65,7 +65,7 @@ function linked(all: Piece[], search: string) {
   const rest = all.toReversed();
   return splitAtLinks(all.map(({ text }) => text).join('')).map(({ text, href }, key) => {
     const spans = [];
-    for (let left = text.length; left > 0; ) {
+    for (let left = text.length; left > 0;) {
       const piece = rest.pop() as Piece;
       if (piece.text.length > left) rest.push({ ...piece, text: piece.text.slice(left) });
       spans.push(<span class={piece.class}>{marked(piece.text.slice(0, left), search)}</span>);

@@ -104,7 +104,7 @@ function MatchCount({ log, hasEnded }: { log: LogWindow; hasEnded: boolean }) {
 async function downloadLog(source: LogSource): Promise<void> {
   const parts: Blob[] = [];
   const missing = new Set<string>();
-  for (let from: string | undefined, hasMore = true; hasMore; ) {
+  for (let from: string | undefined, hasMore = true; hasMore;) {
     const page = await readLog(source, { from, limit: READ_LINES_MAX });
     parts.push(new Blob(page.items.map((line) => `${line.text}\n`)));
     for (const node of page.missing ?? []) missing.add(node);

@@ -160,7 +160,7 @@ function watchBatch(id: string, matched: number): Job {
   const url = `${node}batches/${id}`;
   const outcome = signal(emptyOutcome(matched));
   const watch = async () => {
-    for (let failures = 0; !outcome.value.hasEnded; ) {
+    for (let failures = 0; !outcome.value.hasEnded;) {
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
       try {
         const batch: Api<'BatchView'> = await (await send(node, url, {})).json();

@@ -93,7 +93,7 @@ impl Landing<'_> {
     async fn explain(&self, check: &CommitStatus, reads_log: bool) -> Result<Explained, Failed> {
         let (action, sha, number) = (self.action, self.facts.head.clone(), self.number());
         let Some(file) = StatusPlace::file_of(&check.name, Some(number)) else {
-            let parts = [Some(&check.description).filter(|_| reads_log), check.url.as_ref()];
+            let parts = [reads_log.then_some(&check.description), check.url.as_ref()];
             let details: Vec<&str> =
                 parts.into_iter().flatten().map(String::as_str).filter(|part| !part.is_empty()).collect();
             let summary = format!("\n\n`{}`: {}", check.name, details.join("\n"));
