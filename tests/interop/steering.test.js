@@ -159,6 +159,14 @@ describe("blockers", { concurrency: true }, () => {
     });
   }
 
+  test("a waiting issue that is deleted holds up no other", async () => {
+    const issue = await waitsFor("Deleted", await site.open("Never done"));
+    await site.delete(issue);
+    await site.reaches(issue, "dropped");
+    await site.assign("After a deletion");
+    await agent.round("After a deletion");
+  });
+
   test("a person's pull request resolves a blocker", async () => {
     const blocker = await site.open("By hand");
     await waitsFor("After a person", blocker);

@@ -199,7 +199,8 @@ pub(super) async fn events(repository: &Repository<'_>, number: &str) -> Result<
     for page in 1..=LIST_MAX {
         let page = page.to_string();
         let query = [("limit", "50"), ("page", page.as_str())];
-        let events = repository.get(&["issues", number, "timeline"], &query).await?;
+        let events = repository.get(&["issues", number, "timeline"], &query).await;
+        let events = repository.unless_deleted(number, events).await?;
         all.extend_from_slice(items(&events));
         if items(&events).is_empty() || all.len() >= LIST_MAX {
             break;

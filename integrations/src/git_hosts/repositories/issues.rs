@@ -115,7 +115,8 @@ impl Repository<'_> {
                 kept.pop_front();
             }
         };
-        if self.visit(url, COMMENTS_MAX, keep).await.map_err(|failure| self.explain_in(thread, failure))? {
+        let visited = self.visit(url, COMMENTS_MAX, keep).await;
+        if self.answer_in(thread, visited).await? {
             return Ok(kept.into());
         }
         Err(HostError::Invalid(format!(
@@ -130,7 +131,7 @@ impl Repository<'_> {
             let query = by_host!(self.service, OLDEST_COMMENT_FIRST);
             let url = by_host!(self.service, comments_url(self, thread, query));
             let visited = self.visit(url, COMMENTS_MAX, |item| ids.extend(id_if_edited(item))).await;
-            visited.map_err(|failure| self.explain_in(thread, failure))?;
+            self.answer_in(thread, visited).await?;
         }
         Ok(ids)
     }
@@ -139,7 +140,7 @@ impl Repository<'_> {
         let text = by_host!(self.service, inert(body));
         let url = by_host!(self.service, comments_url(self, thread, &[]));
         let added = self.account.post(url, &json!({"body": text})).await;
-        let added = added.map_err(|failure| self.explain_in(thread, failure))?;
+        let added = self.answer_in(thread, added).await?;
         field(&added, "id")
             .map_err(|_| HostError::Invalid(format!("{} gave the comment no id", self.service)))
     }
@@ -150,17 +151,34 @@ impl Repository<'_> {
         let request =
             self.account.request(by_host!(self.service, EDIT_METHOD), url).json(&json!({"body": text}));
         let edited = self.account.api.send(&self.account.budget, request).await;
-        edited.map(drop).map_err(|failure| self.explain_in(thread, failure))
+        self.answer_in(thread, edited).await.map(drop)
     }
 
-    fn explain_in(&self, thread: Thread, failure: Failure) -> HostError {
+    async fn answer_in<T>(&self, thread: Thread, answer: Result<T, Failure>) -> Result<T, HostError> {
         let (Thread::Issue(number) | Thread::PullRequest(number)) = thread;
-        match failure {
-            Failure::Denied { status: StatusCode::NOT_FOUND, .. } => {
+        self.unless_deleted(&number.to_string(), answer).await.map_err(|failure| match failure {
+            Failure::Denied { status: StatusCode::NOT_FOUND | StatusCode::GONE, .. } => {
                 HostError::NotFound(format!("{} has no #{number} that the token can see", self.remote.path))
             }
             failure => self.explain(Need::Issues, failure),
+        })
+    }
+
+    /// Gitea answers 500 for the comments and events of a deleted issue. That would count as an outage, which holds up
+    /// the whole repository.
+    pub(super) async fn unless_deleted<T>(
+        &self,
+        number: &str,
+        answer: Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        if self.service == Service::Gitea
+            && matches!(answer, Err(Failure::Outage(_)))
+            && let Err(gone @ Failure::Denied { status: StatusCode::NOT_FOUND, .. }) =
+                self.get(&["issues", number], &[]).await
+        {
+            return Err(gone);
         }
+        answer
     }
 }
 
