@@ -102,4 +102,10 @@ mod tests {
         assert_eq!(value, serde_json::json!({"a": "x\ny", "b": 1}));
         assert_eq!(raw(&json).get(), json.as_str(), "the other bytes are unchanged");
     }
+
+    #[test]
+    fn a_value_that_an_earlier_release_stored_with_the_reserved_key_is_served_unchanged() {
+        let text = format!(r#"{{"{}": 1}}"#, orc_internal::json_text::RESERVED_KEY);
+        assert_eq!(raw(&Json::from(text.as_str())).get(), text);
+    }
 }
