@@ -8,8 +8,7 @@ use anyhow::{Context, Result, ensure};
 /// The path to an example program in the current build. If the program is missing, all examples are built
 /// first.
 pub fn example(name: &str) -> Result<PathBuf> {
-    let own = std::env::current_exe().context("finding the running program")?;
-    let folder = own.ancestors().nth(2).context("the program is in a folder of a build")?;
+    let folder = crate::process::profile_folder()?;
     let path = folder.join("examples").join(name);
     if !path.is_file() {
         build(folder.ends_with("release"))?;

@@ -22,9 +22,17 @@ pub fn binary() -> Result<PathBuf> {
     if let Some(path) = std::env::var_os("ORC_BIN") {
         return Ok(path.into());
     }
+    let path = profile_folder()?.join("orc");
+    anyhow::ensure!(path.is_file(), "no {}: run `cargo build --bin orc` first", path.display());
+    Ok(path)
+}
+
+/// The folder of the running program's build, such as `target/debug`. Cargo puts tests some levels below it.
+pub(crate) fn profile_folder() -> Result<PathBuf> {
     let own = std::env::current_exe().context("finding the running program")?;
-    let folders = own.ancestors().skip(1).take(2);
-    let found = folders.map(|folder| folder.join("orc")).find(|path| path.is_file());
+    let is_it =
+        |folder: &&std::path::Path| folder.join("orc").is_file() || folder.join(".cargo-lock").exists();
+    let found = own.ancestors().skip(1).find(is_it).map(PathBuf::from);
     found.with_context(|| format!("no `orc` beside {}: run `cargo build --bin orc` first", own.display()))
 }
 

@@ -9,6 +9,8 @@ use crate::files::Listing;
 pub(super) const BYTECODE: &str = "__pycache__";
 const ENDINGS: [&str; 7] = [BYTECODE, ".cache", ".vite", ".vitest", ".gradle", ".egg-info", ".pytest_cache"];
 const CARGO_BUILDS: [&str; 4] = [".fingerprint", "deps", "incremental", "build"];
+/// One of these lies beside them. Newer versions of Cargo keep the fingerprints inside `build`.
+const CARGO_MARKS: [&str; 2] = [".fingerprint", ".cargo-lock"];
 
 pub(super) struct Caches<'a> {
     listing: &'a Listing,
@@ -37,7 +39,7 @@ pub(super) fn is_intermediate(listing: &Listing, path: &Path) -> bool {
     path.ancestors().any(|part| {
         part.ends_with(BYTECODE)
             || (CARGO_BUILDS.iter().any(|name| part.ends_with(name))
-                && listing.entries.contains_key(&part.with_file_name(".fingerprint")))
+                && CARGO_MARKS.iter().any(|mark| listing.entries.contains_key(&part.with_file_name(mark))))
     })
 }
 
@@ -46,4 +48,20 @@ pub(super) fn source_of(path: &Path) -> Option<PathBuf> {
     let folder = path.parent().filter(|folder| folder.ends_with(BYTECODE))?;
     let module = path.file_name()?.to_str()?.strip_suffix(".pyc")?.split('.').next()?;
     Some(folder.with_file_name(format!("{module}.py")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_build_folder_is_intermediate_only_in_a_layout_of_cargo() {
+        for (mark, expected) in [(".fingerprint", true), (".cargo-lock", true), ("Makefile", false)] {
+            let folder = tempfile::tempdir().unwrap();
+            std::fs::write(folder.path().join(mark), "").unwrap();
+            let root = std::fs::File::open(folder.path()).unwrap();
+            let listing = Listing::of(root, &["*"], &|| false).unwrap();
+            assert_eq!(is_intermediate(&listing, Path::new("build/serde/1f/out/a")), expected, "{mark}");
+        }
+    }
 }
