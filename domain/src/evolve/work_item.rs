@@ -46,8 +46,9 @@ pub(super) fn run_created(state: &mut State, create: &CreateRun) {
 /// Makes the run the newest one of its row. Only a retry of the last run keeps the pull requests.
 fn attach(state: &mut State, key: &WorkKey, id: RunId) {
     let (now, Some(run)) = (state.meta.now, state.runs.get(&id)) else { return };
-    let has = |action| state.definitions.get(&run.definition).is_some_and(|own| own.has_action(action));
-    let (lands, takes_advice) = (has("repo.land"), has("repo.land") || has("repo.plan"));
+    let steps = state.definitions.get(&run.definition).into_iter().flat_map(|own| own.all_steps());
+    let waiting: Vec<_> = steps.map(|step| step.facts()).filter(|facts| facts.takes_feedback).collect();
+    let (lands, takes_advice) = (waiting.iter().any(|facts| facts.merges), !waiting.is_empty());
     let retried = run.earlier.filter(|earlier| earlier.how == Repeat::Retry).map(|earlier| earlier.run);
     edit(state, key, |item| {
         let previous = item.run.as_ref().map(|run| run.id);

@@ -13,11 +13,14 @@ pub struct ActionFacts {
     pub is_costly: bool,
     /// It may merge a pull request.
     pub merges: bool,
+    /// It waits for people, and returns their comments as the feedback for a further round.
+    pub takes_feedback: bool,
 }
 
 layout! {
     ActionFacts;
     fixed: is_script is_agent is_costly [merges];
+    4 since V7: takes_feedback;
 }
 
 impl ActionFacts {

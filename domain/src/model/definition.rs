@@ -125,9 +125,7 @@ impl Definition {
 
     /// Whether a step pays for an agent, or lands or plans its work.
     pub fn has_agent_work(&self) -> bool {
-        self.all_steps().any(|step| step.facts().is_agent)
-            || self.has_action("repo.land")
-            || self.has_action("repo.plan")
+        self.all_steps().map(StepDef::facts).any(|facts| facts.is_agent || facts.takes_feedback)
     }
 
     /// The steps of a block. Block 0 is the workflow itself.

@@ -3,7 +3,7 @@
 use alloc::format;
 use serde::{Deserialize, Serialize};
 
-use crate::{model::ids::Text, stored::layout};
+use crate::{IssueId, WorkKey, WorkSubject, model::ids::Text, stored::layout};
 
 /// Facts from the repository's host. No request and no workflow file can set them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -200,5 +200,16 @@ impl Trust {
             Trust::Branch => "branch",
             Trust::Trusted => "trusted",
         }
+    }
+}
+
+impl WorkKey {
+    pub fn of(git: &GitOrigin) -> WorkKey {
+        let subject = match (git.event, git.pr) {
+            (GitEvent::Issue(number), _) => WorkSubject::Issue(IssueId { team: git.team.clone(), number }),
+            (_, Some(number)) => WorkSubject::PullRequest(number),
+            (_, None) => WorkSubject::Commit(git.sha.clone()),
+        };
+        WorkKey { repo: git.repo.clone(), subject, file: git.path.clone() }
     }
 }

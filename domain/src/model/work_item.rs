@@ -20,8 +20,7 @@ use core::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    BudgetTerms, GitEvent, GitOrigin, MicroUsd, Priority, RunId, RunStatus, State, TaskId, Text, Timestamp,
-    Token, stored::layout,
+    BudgetTerms, MicroUsd, Priority, RunId, RunStatus, State, TaskId, Text, Timestamp, Token, stored::layout,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,15 +54,6 @@ impl fmt::Display for IssueId {
 }
 
 impl WorkKey {
-    pub fn of(git: &GitOrigin) -> WorkKey {
-        let subject = match (git.event, git.pr) {
-            (GitEvent::Issue(number), _) => WorkSubject::Issue(IssueId { team: git.team.clone(), number }),
-            (_, Some(number)) => WorkSubject::PullRequest(number),
-            (_, None) => WorkSubject::Commit(git.sha.clone()),
-        };
-        WorkKey { repo: git.repo.clone(), subject, file: git.path.clone() }
-    }
-
     pub fn issue(&self) -> Option<&IssueId> {
         if let WorkSubject::Issue(id) = &self.subject { Some(id) } else { None }
     }

@@ -41,6 +41,7 @@ impl StepDef {
             is_agent: is_one_of(&["agent"]),
             is_costly: is_one_of(&["agent", "repo.pull_request", "repo.land"]),
             merges: is_one_of(&MERGE_ACTIONS),
+            takes_feedback: is_one_of(&["repo.land"]),
         })
     }
 }

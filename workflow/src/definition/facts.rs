@@ -42,8 +42,9 @@ fn of_action(name: &str) -> ActionFacts {
     match name {
         "run" => ActionFacts { is_script: true, ..none },
         "agent" => ActionFacts { is_agent: true, is_costly: true, ..none },
-        "repo.pull_request" | "repo.plan" => ActionFacts { is_costly: true, ..none },
-        "repo.land" => ActionFacts { is_costly: true, merges: true, ..none },
+        "repo.pull_request" => ActionFacts { is_costly: true, ..none },
+        "repo.plan" => ActionFacts { is_costly: true, takes_feedback: true, ..none },
+        "repo.land" => ActionFacts { is_costly: true, merges: true, takes_feedback: true, ..none },
         "repo.merge" => ActionFacts { merges: true, ..none },
         _ => none,
     }
