@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn the_file_for_plans_has_no_warning() {
-        let folder = folder_with(&[(".orc/plan.yaml", PLAN)]);
+        let folder = folder_with(&[]);
         let compiled = Compiler::new(&ClusterConfig::default())
             .file_of_clone(&folder.path().join(".orc/plan.yaml"), PLAN.as_bytes());
         assert_eq!(compiled.unwrap().warnings, [""; 0]);

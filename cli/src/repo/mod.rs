@@ -27,6 +27,7 @@ use crate::{
 pub enum RepoCommand {
     /// Connects a repository: asks for a token, creates the hook, and runs the default branch
     #[command(
+        alias = "a",
         after_help = "Examples:\n  orc repo add https://git.example.test/acme/shop\n  orc repo add . --poll 5s"
     )]
     Add(Box<connection::AddArgs>),
