@@ -48,6 +48,11 @@ pub trait Tracker: Send + Sync {
     /// Returns the number. Only Linear recognizes a repeated call.
     fn create_issue<'a>(&'a self, remote: &'a Remote, issue: NewIssue<'a>) -> Answer<'a, u64>;
 
+    /// Completes a creation whose answer was lost. Only GitHub needs a second request for the parent.
+    fn set_parent<'a>(&'a self, _remote: &'a Remote, _number: u64, _parent: u64) -> Answer<'a, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
     fn edit_issue<'a>(
         &'a self,
         remote: &'a Remote,

@@ -171,8 +171,12 @@ mod tests {
             (HostKind::GitLab, json!({"object_kind": "issue"}), "object_attributes.action"),
         ];
         for (kind, body, path) in table {
-            let change =
-                parse(kind, &|_| Some("pull_request".to_owned()), body.to_string().as_bytes()).change;
+            let change = parse(
+                kind,
+                &|name| (!name.starts_with("linear-")).then(|| "pull_request".to_owned()),
+                body.to_string().as_bytes(),
+            )
+            .change;
             let cause = format!("(`{path}` is missing or malformed)");
             assert!(matches!(&change, Change::Ignored { reason } if reason.contains(&cause)), "{change:?}");
         }

@@ -15,14 +15,27 @@ impl Repository<'_> {
             self.account.post(self.url(&["issues"], &[]), &self.texts(issue.title, issue.body)).await;
         let created = created.map_err(|failure| self.explain(Need::Issues, failure))?;
         let number_field = by_host!(self.service, SAVED_DRAFT_FIELDS[0]);
-        if self.service == Service::GitHub {
-            // The text names the parent too, and an older server has no sub-issues.
-            let url = self.url(&["issues", &issue.parent.to_string(), "sub_issues"], &[]);
-            if let Err(failure) = self.account.post(url, &json!({"sub_issue_id": created["id"]})).await {
-                tracing::warn!(parent = issue.parent, %failure, "a task is no sub-issue");
-            }
+        let number = self.well_formed(field(&created, number_field))?;
+        self.set_parent(number, issue.parent).await?;
+        Ok(number)
+    }
+
+    pub(super) async fn set_parent(&self, number: u64, parent: u64) -> Result<(), HostError> {
+        if self.service != Service::GitHub {
+            return Ok(());
         }
-        self.well_formed(field(&created, number_field))
+        let added = async {
+            let task = self.get(&["issues", &number.to_string()], &[]).await?;
+            let url = self.url(&["issues", &parent.to_string(), "sub_issues"], &[]);
+            self.account.post(url, &json!({"sub_issue_id": task["id"]})).await
+        };
+        match added.await {
+            Err(failure @ (Failure::Outage(_) | Failure::Limited(_))) => {
+                Err(self.explain(Need::Issues, failure))
+            }
+            // The task has its parent already, or an older server has no sub-issues. The text names the parent too.
+            Ok(_) | Err(Failure::Denied { .. } | Failure::Refused(_)) => Ok(()),
+        }
     }
 
     pub(super) async fn edit_issue(&self, number: u64, title: &str, body: &str) -> Result<(), HostError> {

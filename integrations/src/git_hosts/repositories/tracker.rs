@@ -107,6 +107,15 @@ impl Tracker for Hosts {
         by_tracker!(self, remote, create_issue(issue))
     }
 
+    fn set_parent<'a>(&'a self, remote: &'a Remote, number: u64, parent: u64) -> Answer<'a, ()> {
+        Box::pin(async move {
+            match remote.linear {
+                Some(_) => Ok(()),
+                None => self.hosted(remote).await?.set_parent(number, parent).await,
+            }
+        })
+    }
+
     fn edit_issue<'a>(
         &'a self,
         remote: &'a Remote,

@@ -101,7 +101,7 @@ impl Action<'_> {
             self.deliver_issue(number).await?;
             return Err(self.paused(&format!("{} has just changed", self.settings.issue(number))));
         }
-        // The leader cancels the run before it stores a stop, but this node may have neither yet.
+        // The leader stores a stop before it cancels the run.
         if item.ticket.stop.is_some() || item.ticket.request.is_some() {
             return Err(self.paused("the run is being stopped"));
         }

@@ -317,10 +317,6 @@ impl Turn<'_> {
         steering: Steering<'_>,
     ) -> Result<bool, RepositoryError> {
         let Steering { mut ticket, cancel, replies, .. } = steering;
-        if let Some((run, reason)) = item.live_run().zip(cancel) {
-            // The run may just have ended.
-            self.proposer.propose(Command::CancelRun { run, reason: reason.into() }).await?;
-        }
         let changed = WorkItem { ticket: ticket.clone(), ..item.clone() };
         self.post_replies(&changed, replies).await?;
         // A label that no writer has added leaves no row.
@@ -337,6 +333,13 @@ impl Turn<'_> {
             {
                 return Ok(false);
             }
+        }
+        // The end of a run voids a ticket that is not stored yet, so the cancel comes last. Each later visit repeats it.
+        if let Some(run) = item.live_run().filter(|_| ticket.stop.is_some() || ticket.request.is_some()) {
+            let reason =
+                cancel.map(Text::from).or(ticket.stop).unwrap_or_else(|| "its work starts again".into());
+            // The run may just have ended.
+            self.proposer.propose(Command::CancelRun { run, reason }).await?;
         }
         Ok(true)
     }

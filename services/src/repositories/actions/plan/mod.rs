@@ -13,7 +13,7 @@
 //! 5. The step ends once each task has landed or is closed. Until then it updates its `table`, and waits without a slot.
 //!
 //! The step starts no run. The leader starts a task as it starts any issue, and only if the task still has the approved
-//! text. So an edit between the approval and the start holds the task, whoever has made it.
+//! text. So an edit between the approval and the start holds the task, also if a writer has made it.
 //!
 //! # Example
 //!

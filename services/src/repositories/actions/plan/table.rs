@@ -25,8 +25,9 @@ impl Planning<'_> {
     pub(super) async fn announce(&self, kept: &[usize]) -> Result<u64, Failed> {
         let (action, mut lines) = (self.action, Vec::new());
         let name = |number: &u64| action.settings.issue(*number).to_string();
-        for (place, task) in self.plan.tasks.iter().enumerate() {
+        for (place, (task, row)) in self.plan.tasks.iter().zip(self.rows().await?).enumerate() {
             let change = match task.change {
+                _ if row.is_some_and(|(item, _)| super::has_ended(&item)) => continue,
                 _ if kept.contains(&place) => "Unchanged, because its agent is at work",
                 Some(TaskChange::Added) => "New",
                 Some(TaskChange::Rewritten) => "Changed",

@@ -130,6 +130,7 @@ impl Planning<'_> {
             (self.action, issue_facts::task_marker(self.number, &task.id), self.action.cluster.now());
         for issue in recent.iter().filter(|issue| issue.body.contains(&marker)) {
             if action.place(Thread::Issue(issue.number)).is_insider(&issue.author).await? {
+                action.hosts.set_parent(&action.remote, issue.number, self.number).await?;
                 self.plan.tasks[place].number = Some(issue.number);
                 return self.save().await;
             }
