@@ -85,6 +85,7 @@ INVALID_BODIES = [
     ("workflows need a host", "PUT /repos/{repo}/environments/{environment}", "^`after` needs the workflows"),
     ("an app needs a key and GitHub", "POST /repos(/{repo}/repair)?", "^an app needs its|^only GitHub has apps"),
     ("a manual run must fit its ref", "POST /repos/{repo}/runs", "^inputs belong to|its full id|not contain the"),
+    ("a key belongs to a tracker", "(POST|PATCH) /repos(/{repo})?", "needs `tracker`$|^a tracker is|^Linear needs"),
     ("a plan belongs to a repository", "GET /agent-work", "^`plan` needs `repo`"),
     ("a fork's files stay unread", "GET /repos/{repo}/files", "not a pull request$"),
     ("the token must exist", "PUT /repos/{repo}/environments/{environment}", "no valid token with this name"),

@@ -251,9 +251,9 @@ function testDouble() {
   test("a push after the node's check prevents a squash, and is reported after a merge", async (t) => {
     t.after(() => (host.double.intercept = undefined));
     const { issue, run, change, pull } = await approved("raced");
-    let pushed;
+    let [pushed, moment] = [undefined, `/issues/${issue}`];
     host.double.intercept = (request, handle) => {
-      if (request.path.endsWith(`/issues/${issue}`)) pushed ??= host.push({ unapproved: "" });
+      if (request.path.endsWith(moment)) pushed ??= host.push({ unapproved: "" });
       const answer = handle(request);
       return request.path.endsWith(`/pulls/${pull}/merge`) ? null : answer; // GitHub's answer is also lost
     };
@@ -261,7 +261,8 @@ function testDouble() {
     assert.equal(host.git("rev-parse", "main"), pushed);
 
     host.git("update-ref", "refs/heads/main", change.base);
-    pushed = undefined;
+    // The leader reads the issue after a retry too, which is before the node's check.
+    [pushed, moment] = [undefined, "/merge"];
     const { error, output } = await merge(await again(run), false, "merge");
     assert.equal(error?.code, "MERGED_UNAPPROVED");
     assert.deepEqual(output, { merged: true, commit: host.git("rev-parse", "main"), number: pull });

@@ -6,10 +6,10 @@ import { after, before, describe, test } from "node:test";
 import { HOSTS } from "./changes/hosts.js";
 import { scope } from "./cluster.js";
 import { startLinear } from "./linear/api.js";
-import { until } from "./work/backlog.js";
-import { propose, tasksOf, testPlans } from "./work/plans.js";
-import { FILES, planOf, siteOf, startAgent } from "./work/sites.js";
-import { trackerOfLinear } from "./work/trackers.js";
+import { until } from "./backlogs/backlog.js";
+import { propose, tasksOf, testPlans } from "./backlogs/plans.js";
+import { FILES, planOf, siteOf, startAgent } from "./backlogs/sites.js";
+import { trackerOfLinear } from "./backlogs/trackers.js";
 
 const file = scope();
 const started = startAgent(file);

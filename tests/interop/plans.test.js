@@ -5,8 +5,8 @@ import { after, before, describe, test } from "node:test";
 
 import { HOSTS } from "./changes/hosts.js";
 import { scope } from "./cluster.js";
-import { propose, tasksOf, testPlans } from "./work/plans.js";
-import { FILES, planOf, siteOf, startAgent } from "./work/sites.js";
+import { propose, tasksOf, testPlans } from "./backlogs/plans.js";
+import { FILES, planOf, siteOf, startAgent } from "./backlogs/sites.js";
 
 const file = scope();
 const started = startAgent(file);

@@ -8,8 +8,8 @@ import { shareGitea } from "./changes/hosts.js";
 import { LAND } from "./changes/landings.js";
 import { scope } from "./cluster.js";
 import { runsOf } from "./gitea/connect.js";
-import { nextSecond, until } from "./work/backlog.js";
-import { fileOf, landing, siteOf, startAgent } from "./work/sites.js";
+import { nextSecond, until } from "./backlogs/backlog.js";
+import { fileOf, landing, siteOf, startAgent } from "./backlogs/sites.js";
 
 const PICTURE = Buffer.from("89504e470d0a1a0a0000000d49484452", "hex");
 /** The agent of a command has a sandbox, so it cannot reach the test. */
@@ -242,7 +242,7 @@ describe("other work", { concurrency: true }, () => {
       assert.deepEqual(order.slice(place + 1).flatMap(agent.rounds), []);
       await site.close(issues[title]);
     }
-    assert.equal((await cluster.call("GET", `/runs/${(await site.row(issues.High)).runId}`)).priority, "HIGH");
+    assert.equal((await cluster.call("GET", `/runs/${(await site.row(issues.High)).runId}`)).priority, 3);
   });
 
   for (const [title, branch, fields] of [["Backport", "release-1", { body: "Branch: release-1" }], ["Hotfix", "release-2", { ref: "release-2" }]]) {
@@ -305,8 +305,10 @@ describe("figures", () => {
     const { ended, landed, mergeRate, merges, mergesAtFirstReview, roundsByCause } = earlier[0].total;
     assert.deepEqual([ended, landed, mergeRate, merges, mergesAtFirstReview, roundsByCause], [2, 1, 0.5, 1, 0, { review: 1 }]);
 
-    const { code, output } = await cluster.orc(["runs", "delete", ...runs, "--yes"]);
-    assert.equal(code, 0, output);
+    for (const run of runs) {
+      const { code, output } = await cluster.orc(["runs", "delete", run, "--yes"]);
+      assert.equal(code, 0, output);
+    }
     await cluster.nodes[0].kill();
     await cluster.nodes[0].start();
     assert.equal((await cluster.request("GET", `/runs/${runs[0]}`)).status, 404);

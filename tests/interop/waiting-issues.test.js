@@ -6,13 +6,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { HOSTS } from "./changes/hosts.js";
 import { runsOf } from "./gitea/connect.js";
-import { until } from "./work/backlog.js";
-import { FILES, siteOf, startAgent } from "./work/sites.js";
+import { paging } from "./github/pages.js";
+import { until } from "./backlogs/backlog.js";
+import { FILES, siteOf, startAgent } from "./backlogs/sites.js";
 
 const ISSUES = Number(process.env.ISSUES ?? 5);
 const IDLE_SECONDS = Number(process.env.IDLE_SECONDS ?? 15);
 /** The leader looks at one waiting issue every three minutes, so a shorter time is rounded up. An hour has 100. */
 const COUNTED_MAX = 5 * Math.ceil(IDLE_SECONDS / 180);
+
+paging.isFussy = false;
 
 test("waiting issues hold no slot, and cost at most 100 counted requests in an idle hour", async (t) => {
   const { cluster, agent } = await startAgent(t);
@@ -24,7 +27,7 @@ test("waiting issues hold no slot, and cost at most 100 counted requests in an i
   await site.orc("set", "--poll=1s");
   // A changed issue stays in the polled list for a minute.
   await until("two polls in a row are free", () => {
-    const changedAt = Math.max(...site.all().map((issue) => Date.parse(issue.changedAt)));
+    const changedAt = Math.max(...site.all().map((issue) => Date.parse(issue.changedAt ?? issue.at)));
     const isLater = ({ path, query }) => path.endsWith("/issues") && Date.parse(query.get("since")) > changedAt;
     return double.requests.filter((request) => isLater(request) && request.status === 304).length >= 4;
   });

@@ -127,6 +127,10 @@ NOT_RUN = {
         NotRun("node src/|npm test", "is run by `make test-js`", None),
         NotRun("Every step succeeded", "is the output of `make demo`", check_demo_summary),
     ],
+    "docs/agents/figures.md": [NotRun("orc repo agents", "needs agents at work; see tests/interop")],
+    "docs/agents/linear.md": [NotRun("LINEAR_API_KEY=", "is run by tests/interop", None)],
+    "docs/agents/plans.md": [NotRun("name: Plan", "is run by tests/interop", check_workflow)],
+    "docs/agents/steering.md": [NotRun("Blocked by|triggers:|- ", "is a part of an issue or a file", None)],
     "docs/agents/host-ci.md": [NotRun("orc |git ", "needs a git host with its own CI")],
     "docs/agents/issue-to-merge.md": [NotRun("name: ", "is run by tests/interop", check_workflow)],
     "docs/start.md": [

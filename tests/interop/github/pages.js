@@ -1,6 +1,8 @@
 // Cuts the lists of both doubles into pages.
 
 const SIZE_MAX = 100;
+/** A test that counts requests turns the pages of one item off. */
+export const paging = { isFussy: true };
 
 /**
  * Answers with one page. `sizeDefault` applies without `per_page`.
@@ -9,7 +11,7 @@ const SIZE_MAX = 100;
 function page(items, { url, query }, sizeDefault) {
   const number = Number(query.get("page") ?? 1);
   const asked = Math.min(Number(query.get("per_page") ?? sizeDefault), SIZE_MAX);
-  const size = query.has("page") && asked === SIZE_MAX && items.length <= 1000 ? 1 : asked;
+  const size = paging.isFussy && query.has("page") && asked === SIZE_MAX && items.length <= 1000 ? 1 : asked;
   const last = Math.max(1, Math.ceil(items.length / size));
   const numbers = { prev: number > 1 && number - 1, next: number < last && number + 1, first: 1, last };
   const link = (name) => {

@@ -13,11 +13,12 @@ export const round = (command, text, after) => ({ after, answers: [bash(command)
  * `scripts` maps the title of an issue to its rounds. A round has `answers`, and may have `after`, a pattern that the
  * prompts must match first. The model gives the first answer that the conversation lacks.
  *
- * `given` lists the answers as `{ key, round, request }`, and `strays` the requests without a script.
+ * `given` lists the answers as `{ key, round, request }`, `idle` the `{ key }` of those after the end of a script, and `strays` the
+ * requests without a script.
  * `intercept(request)` may delay a request, or return another answer.
  */
 export async function startModel(t, scripts) {
-  const model = { given: [], strays: [], intercept: undefined };
+  const model = { given: [], idle: [], strays: [], intercept: undefined };
   model.api = await startClaudeApi(t, async (request) => (await model.intercept?.(request)) ?? answer(request));
 
   function answer(request) {
@@ -37,6 +38,7 @@ export async function startModel(t, scripts) {
       model.given.push({ key, round: index, request });
       return next;
     }
+    model.idle.push({ key });
     return { text: "Nothing is left to do." };
   }
   return model;

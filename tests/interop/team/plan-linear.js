@@ -6,7 +6,7 @@ import { test } from "node:test";
 
 import { cluster, shareCluster } from "../claude/harness.js";
 import { startLinear } from "../linear/api.js";
-import { trackerOfLinear } from "../work/trackers.js";
+import { trackerOfLinear } from "../backlogs/trackers.js";
 import { landRequirement } from "./requirement.js";
 
 shareCluster({ size: 3 });

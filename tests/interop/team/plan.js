@@ -3,7 +3,7 @@
 import { test } from "node:test";
 
 import { shareCluster } from "../claude/harness.js";
-import { trackerOfGitea } from "../work/trackers.js";
+import { trackerOfGitea } from "../backlogs/trackers.js";
 import { landRequirement } from "./requirement.js";
 
 shareCluster({ size: 3 });

@@ -10,10 +10,10 @@ import { promisify } from "node:util";
 
 import { WITH_SECRET, workflow } from "../changes/landings.js";
 import { runTests, testFile } from "../changes/node-tests.js";
-import { NEVER, cluster, folderWith, orc, usd } from "../claude/harness.js";
+import { NEVER, bash, cluster, folderWith, orc, usd } from "../claude/harness.js";
 import { temporaryFolder } from "../cluster.js";
 import { startRunner } from "../gitea/runner.js";
-import { backlogOf } from "../work/backlog.js";
+import { backlogOf } from "../backlogs/backlog.js";
 import { round, startModel, taskOf } from "./model.js";
 import { UNREVIEWED, startAgentWorker, startProject, until } from "./project.js";
 
@@ -52,9 +52,9 @@ export async function landRequirement(t, { setUp, trackerOf, onLeaderKill }) {
   t.after(() => (team.isOver = true));
   await Promise.all([runJobs(team), review(team), work(t, team).finally(() => (team.isOver = true))]);
 
-  const { parent, numbers, held } = team;
+  const { parent, numbers } = team;
   const [rows, { total }, { repo }] = [await backlog.rows(), await backlog.figures(), project];
-  const answerCount = model.api.requests.length - held.size;
+  const answerCount = model.api.requests.length - 1;
   t.diagnostic(`${total.merges} merges, ${total.rounds} rounds, ${team.jobs.length} jobs, ${Math.round((Date.now() - began) / 1000)} s`);
   t.diagnostic(`${answerCount} answers of the model for $${usd(answerCount)}. The API has $${total.costUsd}, with $${total.wasteUsd} of waste`);
 
@@ -85,7 +85,7 @@ export async function landRequirement(t, { setUp, trackerOf, onLeaderKill }) {
     assert.equal(table.match(/has cost \$([\d.]+\d)/)[1], usd(answerCount).toFixed(2), table);
     assert.equal(total.costUsd, usd(answerCount));
     for (const [number, keys] of [[parent, ["Open the shop"]], ...APPROVED.map((id) => [numbers[id], [id, TEXTS[id]]])]) {
-      assert.equal(rows.find((row) => row.number === number).costUsd, usd(model.given.filter(({ key }) => keys.includes(key)).length), keys[0]);
+      assert.equal(rows.find((row) => row.number === number).costUsd, usd([...model.given, ...model.idle].filter(({ key }) => keys.includes(key)).length), keys[0]);
     }
   });
 
@@ -102,12 +102,19 @@ async function initialFiles() {
   return { ...FILES, ...Object.fromEntries(names.map((name) => [`.orc/${name}`, readFileSync(join(folder, ".orc", name), "utf8")])) };
 }
 
-/** The second request of two agents gets no answer, so they are interrupted after they have cost money. */
+/**
+ * Two agents are interrupted after they have cost money. One is stopped in a command that never ends, and the other
+ * loses its worker while it waits for the model. A stop during a request would add an estimate of that request.
+ */
 function holdRequests(model) {
   const held = new Set();
-  model.intercept = ({ text, toolResults }) => {
-    const id = [STOPPED, LAST].find((each) => !held.has(each) && text.includes(taskOf(each)) && toolResults.length > 0);
-    return id && held.add(id) && NEVER;
+  model.intercept = (request) => {
+    const id = [STOPPED, LAST].find((each) => !held.has(each) && request.text.includes(taskOf(each)) && request.toolResults.length > 0);
+    if (!id) return undefined;
+    held.add(id);
+    if (id === LAST) return NEVER;
+    model.given.push({ key: id, request });
+    return bash("tail -f /dev/null");
   };
   return held;
 }

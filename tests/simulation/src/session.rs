@@ -46,6 +46,8 @@ pub struct SessionWorker {
     workspaces: RefCell<BTreeSet<String>>,
     /// Set by a kill, which takes effect with the next turn of the session.
     downtime: Cell<Option<Duration>>,
+    /// Names the process of a worker with `scripts`.
+    restart_count: Cell<u32>,
 }
 
 struct Attempt {
@@ -74,6 +76,7 @@ impl SessionWorker {
             held,
             workspaces,
             downtime,
+            restart_count: Cell::default(),
         });
         let running = worker.clone();
         spawn_local(async move {
@@ -85,6 +88,7 @@ impl SessionWorker {
                     for job in running.held.take().into_values().filter_map(|attempt| attempt.job) {
                         job.abort();
                     }
+                    running.restart_count.update(|count| count + 1);
                     sleep(downtime).await;
                 }
                 sleep(TICK * 4).await;
@@ -152,8 +156,15 @@ impl SessionWorker {
     }
 
     async fn connect(&self, node: &str) -> Result<Socket> {
-        let mut request =
-            format!("ws://{node}/api/v1/components/{}/connect", self.name).into_client_request()?;
+        let mut url = format!("ws://{node}/api/v1/components/{}/connect", self.name);
+        if self.scripts.is_some() {
+            url += &format!(
+                "?process=process{}of{}",
+                self.restart_count.get(),
+                self.name.replace('-', "").repeat(4)
+            );
+        }
+        let mut request = url.into_client_request()?;
         if let Some(token) = &self.access_token {
             request.headers_mut().insert("authorization", format!("Bearer {token}").parse()?);
         }

@@ -89,7 +89,8 @@ export async function siteOf(cluster, host, flags = [], tracker = undefined, env
     if (!tested.has(sha)) await host.setStatus(sha, "success");
     tested.add(sha);
     if (isApproving && !approved.has(sha) && /approving review/.test(state) && state.includes(`merge ${sha.slice(0, 12)}`)) {
-      await host.review(number, "ann", false, { commit: sha });
+      // GitLab does not name the commit of an approval.
+      await (double?.jobs ? host.say(number, "ann", `/orc merge ${sha}`) : host.review(number, "ann", false, { commit: sha }));
       approved.add(sha);
     }
     return state;
