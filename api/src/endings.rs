@@ -14,6 +14,9 @@ pub struct Ending {
     /// The failure is no verdict: the worker could not do the work. It has no effect together with `wait`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unfit: Option<Unfit>,
+    /// With `wait=journal`, the number of the last entry that the worker has read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seen: Option<u32>,
     /// Whether the result was ready before the deadline and before any `cancel`. With `true`, it counts even if a
     /// broken connection has delayed it.
     // This must stay the last field.
@@ -36,7 +39,7 @@ impl Ending {
 }
 
 impl crate::AddedQuery for Ending {
-    const NAMES: &'static [&'static str] = &["wait", "unfit", "inTime"];
+    const NAMES: &'static [&'static str] = &["wait", "unfit", "seen", "inTime"];
 }
 
 /// What a task waits for without a slot.
@@ -51,6 +54,10 @@ pub enum WaitFor {
     Time,
     /// A change that the leader reports, or a pause of at most a minute. The task's `timeout` limits the whole wait.
     Wake,
+    /// An entry in the task's journal after the number `seen`.
+    Journal,
+    /// A person who resumes the run, which this report pauses.
+    Resume,
 }
 
 /// How far an attempt got before its worker proved unfit.

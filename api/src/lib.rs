@@ -92,6 +92,7 @@ mod events;
 pub mod headers;
 mod health;
 mod issuer;
+pub mod journal;
 mod links;
 mod logs;
 mod messages;

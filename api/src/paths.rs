@@ -238,6 +238,8 @@ routes! {
     TASK_FAIL = "/api/v1/tasks/{id}/fail": POST [Work];
     /// `POST` asks a person a question for an attempt, or reads the answer.
     TASK_QUESTIONS = "/api/v1/tasks/{id}/questions": POST [Work];
+    /// `GET` reads the journal of a task. `POST` writes and reads it for an attempt.
+    TASK_JOURNAL = "/api/v1/tasks/{id}/journal": GET [Read], POST [Work];
     /// `POST` reports that an attempt is alive.
     TASK_HEARTBEAT = "/api/v1/tasks/{id}/heartbeat": POST [Work, Attempt];
     /// `GET` reads the cost of a task. `POST` reports what an attempt has spent, and reads its budgets.

@@ -218,6 +218,9 @@ pub struct WithSetup<M> {
     #[serde(rename = "beginBefore", skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schemars(skip))]
     pub begin_before: Option<u64>,
+    /// The number of the last entry in the task's journal. Absent if the journal is empty.
+    #[serde(rename = "journalLength", skip_serializing_if = "Option::is_none")]
+    pub journal_length: Option<u32>,
     /// The credential of a task, unless access is open.
     // This must stay the last field.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -235,6 +238,7 @@ impl<M> WithSetup<M> {
             secrets: None,
             grace: None,
             begin_before: None,
+            journal_length: None,
             credential: None,
         }
     }
@@ -261,6 +265,8 @@ impl WithSetup<NodeMessage> {
             grace: Option<Grace>,
             #[serde(rename = "beginBefore")]
             begin_before: Option<u64>,
+            #[serde(rename = "journalLength")]
+            journal_length: Option<u32>,
         }
         let mut read = Self::from(NodeMessage::from_line(line)?);
         if matches!(read.message, NodeMessage::Task(_)) {
@@ -271,6 +277,7 @@ impl WithSetup<NodeMessage> {
                 secrets: read.secrets,
                 grace: read.grace,
                 begin_before: read.begin_before,
+                journal_length: read.journal_length,
                 ..
             } = serde_json::from_str(line)?;
         } else if matches!(read.message, NodeMessage::Bye(_)) {
