@@ -23,6 +23,7 @@ mod events;
 mod feed;
 mod http;
 mod issuer;
+mod journal;
 mod json;
 mod leader;
 mod logs;
