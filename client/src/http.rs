@@ -67,6 +67,11 @@ impl Call {
         Self::mutation(Method::POST, path).json(body)
     }
 
+    /// A `POST` that needs no idempotency key, because its body makes a repetition harmless.
+    pub(crate) fn post_repeatable<B: Serialize>(path: impl Into<String>, body: &B) -> Result<Self, Error> {
+        Self::new(Method::POST, path).json(body)
+    }
+
     /// Creates a call whose body has one JSON document per line. The call has no idempotency key, so it is
     /// retried only if the failed attempt definitely had no effect.
     pub(crate) fn post_lines<L: Serialize>(path: impl Into<String>, lines: &[L]) -> Result<Self, Error> {

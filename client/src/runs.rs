@@ -160,6 +160,21 @@ impl Start {
         self
     }
 
+    /// Sets an input for each field of an object. `()` has no fields.
+    pub fn inputs<V: Serialize>(self, object: V) -> Self {
+        self.with_fields(crate::json::raw(&object))
+    }
+
+    fn with_fields(mut self, object: Result<Raw, serde_json::Error>) -> Self {
+        match object.and_then(|object| serde_json::from_str::<Option<BTreeMap<String, Raw>>>(object.get())) {
+            Ok(fields) => {
+                self.inputs.extend(fields.into_iter().flatten().map(|(name, value)| (name, Ok(value))))
+            }
+            Err(error) => _ = self.inputs.insert("object".to_owned(), Err(error)),
+        }
+        self
+    }
+
     /// Sets a label on the run. Lists of runs can be filtered by label.
     pub fn label(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.labels.insert(name.into(), value.into());

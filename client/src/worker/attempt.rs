@@ -62,7 +62,8 @@ pub(super) fn report(
 ) -> WithVars<ComponentMessage> {
     let (vars, mut ending) = match &message {
         ComponentMessage::Fail(fail) if fail.error.code == codes::TASK_PARKED => {
-            (None, Ending::wait(WaitFor::Answer))
+            let is_function = ctx.ending().wait == Some(WaitFor::Journal);
+            (None, if is_function { ctx.ending() } else { Ending::wait(WaitFor::Answer) })
         }
         ComponentMessage::Fail(_) if !stop.is_stopped() => (None, ctx.ending()),
         ComponentMessage::Fail(_) => (None, Ending::default()),
@@ -118,7 +119,7 @@ async fn supervise(
 }
 
 /// Converts a panic in a handler into an error.
-pub(super) fn panicked(panic: &(dyn Any + Send)) -> TaskError {
+pub(crate) fn panicked(panic: &(dyn Any + Send)) -> TaskError {
     let text =
         panic.downcast_ref::<&str>().copied().or_else(|| panic.downcast_ref::<String>().map(String::as_str));
     TaskError::new(codes::HANDLER_PANIC, format!("the handler panicked: {}", text.unwrap_or("no text")))

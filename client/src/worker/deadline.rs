@@ -13,6 +13,8 @@ pub(super) struct Deadline(Arc<watch::Sender<Clock>>);
 
 #[derive(Clone, Copy, Debug)]
 struct Clock {
+    /// The time that the attempt had at its start.
+    whole: Duration,
     /// The time that was left at `since`.
     left: Duration,
     since: Instant,
@@ -37,12 +39,17 @@ pub(super) struct Pause<'a>(&'a Deadline);
 impl Deadline {
     pub(super) fn new(at: Instant) -> Self {
         let since = Instant::now();
-        Self(Arc::new(watch::Sender::new(Clock {
-            left: at.saturating_duration_since(since),
-            since,
-            frozen: frozen_total(),
-            pauses: 0,
-        })))
+        let whole = at.saturating_duration_since(since);
+        let clock = Clock { whole, left: whole, since, frozen: frozen_total(), pauses: 0 };
+        Self(Arc::new(watch::Sender::new(clock)))
+    }
+
+    /// Sets the clock back to its start. The deadline only moves away, so [`Deadline::passed`] need not wake up.
+    pub(super) fn restart(&self) {
+        self.0.send_if_modified(|clock| {
+            *clock = Clock { left: clock.whole, since: Instant::now(), frozen: frozen_total(), ..*clock };
+            false
+        });
     }
 
     pub(super) fn time_left(&self) -> Duration {
@@ -57,7 +64,7 @@ impl Deadline {
                 biased;
                 _ = changes.changed() => {}
                 () = sleep(clock.time_left()), if clock.pauses == 0 => {
-                    if clock.time_left().is_zero() {
+                    if self.time_left().is_zero() {
                         return;
                     }
                 }
@@ -73,7 +80,7 @@ impl Deadline {
     fn count_pauses(&self, added: i32) {
         self.0.send_modify(|clock| {
             let (left, pauses) = (clock.time_left(), clock.pauses + added);
-            *clock = Clock { left, since: Instant::now(), frozen: frozen_total(), pauses };
+            *clock = Clock { left, since: Instant::now(), frozen: frozen_total(), pauses, ..*clock };
         });
     }
 }
@@ -99,5 +106,17 @@ mod tests {
         };
         tokio::join!(deadline.passed(), wait(4), wait(24));
         assert_eq!(start.elapsed().as_secs(), 60);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_restarted_clock_has_its_whole_time_again() {
+        let start = Instant::now();
+        let deadline = Deadline::new(start + Duration::from_secs(10));
+        let restart = async {
+            sleep(Duration::from_secs(7)).await;
+            deadline.restart();
+        };
+        tokio::join!(deadline.passed(), restart);
+        assert_eq!(start.elapsed().as_secs(), 17);
     }
 }

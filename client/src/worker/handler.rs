@@ -78,7 +78,7 @@ impl TaskError {
         Self::permanent(codes::CANCELLED, reason)
     }
 
-    pub(super) fn into_body(mut self) -> ErrorBody {
+    pub(crate) fn into_body(mut self) -> ErrorBody {
         self.message.truncate(self.message.floor_char_boundary(MESSAGE_MAX));
         ErrorBody { code: self.code, message: self.message, retryable: Some(self.retryable) }
     }
@@ -151,6 +151,7 @@ pub struct TaskCtx {
     secrets: Option<Arc<TaskSecrets>>,
     trace: Option<TraceContext>,
     grace: Option<Grace>,
+    journal_length: u32,
     report: Arc<Mutex<Report>>,
 }
 
@@ -194,6 +195,7 @@ impl TaskCtx {
                 secrets: None,
                 trace: None,
                 grace: None,
+                journal_length: 0,
                 report,
             },
             StopHandle(Arc::new(sender)),
@@ -221,6 +223,15 @@ impl TaskCtx {
     #[must_use]
     pub fn with_grace(self, grace: Option<Grace>) -> Self {
         Self { grace, ..self }
+    }
+
+    pub(super) fn with_journal(self, length: Option<u32>) -> Self {
+        Self { journal_length: length.unwrap_or(0), ..self }
+    }
+
+    /// The length of the task's journal when the attempt was assigned.
+    pub(crate) fn journal_length(&self) -> u32 {
+        self.journal_length
     }
 
     /// How long a program that the handler has started may take to stop after [`TaskCtx::cancelled`]. This is
@@ -408,6 +419,13 @@ impl TaskCtx {
         self.deadline().map(Deadline::time_left)
     }
 
+    /// Gives the attempt its whole timeout again.
+    pub(crate) fn restart_clock(&self) {
+        if let Some(deadline) = &self.deadline {
+            deadline.restart();
+        }
+    }
+
     pub(super) fn deadline(&self) -> Option<&Deadline> {
         self.deadline.as_ref()
     }
@@ -495,7 +513,7 @@ where
 }
 
 /// Deserializes a payload into the input type of a handler.
-pub(super) fn decode<In: DeserializeOwned>(payload: &Raw) -> Result<In, TaskError> {
+pub(crate) fn decode<In: DeserializeOwned>(payload: &Raw) -> Result<In, TaskError> {
     serde_json::from_str(payload.get()).map_err(|error| {
         TaskError::permanent(
             codes::INVALID_PAYLOAD,
@@ -505,7 +523,7 @@ pub(super) fn decode<In: DeserializeOwned>(payload: &Raw) -> Result<In, TaskErro
 }
 
 /// Serializes the output of a handler.
-pub(super) fn encode<Out: Serialize + ?Sized>(output: &Out) -> Result<Raw, TaskError> {
+pub(crate) fn encode<Out: Serialize + ?Sized>(output: &Out) -> Result<Raw, TaskError> {
     crate::json::raw(output).map_err(|error| {
         TaskError::permanent(codes::INVALID_OUTPUT, format!("the output has no JSON form: {error}"))
     })

@@ -21,6 +21,7 @@ mod runtime;
 mod session;
 mod time;
 mod turns;
+mod values;
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -34,11 +35,14 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use uuid::Uuid;
 
+pub(crate) use attempt::panicked;
 pub use handler::{StopHandle, TaskCtx, TaskError, TaskHandler};
+pub(crate) use handler::{decode, encode};
 pub use running::RunningWorker;
 pub use session::Session;
 
 use crate::Client;
+use crate::functions::{Function, FunctionHandler};
 use crate::wire::abilities::{EXIT_LABEL, UNFIT_LABEL};
 use crate::wire::session::{AttemptRef, Hello};
 use crate::wire::{Problem, RegisterComponent};
@@ -111,6 +115,8 @@ pub struct Worker {
     idle_timeout: Option<Duration>,
     takes_one_job: bool,
     fault: watch::Receiver<Option<String>>,
+    /// Tells functions that only wait to give up their slots.
+    is_draining: watch::Sender<bool>,
     on_connected: Box<dyn Fn(&str) + Send + Sync>,
 }
 
@@ -135,6 +141,7 @@ impl Worker {
             idle_timeout: None,
             takes_one_job: false,
             fault: watch::channel(None).1,
+            is_draining: watch::Sender::new(false),
             on_connected: Box::new(|_| {}),
         }
     }
@@ -246,6 +253,12 @@ impl Worker {
         Work: Future<Output = Result<Out, TaskError>> + Send + 'static,
     {
         self.handler(action, Arc::new(FnHandler::new(function)))
+    }
+
+    /// Registers a [durable function](crate::functions) as the handler of the action with its name.
+    pub fn function<In, Out>(self, function: &Function<In, Out>) -> Self {
+        let handler = FunctionHandler::new(function.untyped(), self.is_draining.subscribe());
+        self.handler(&function.untyped().name, Arc::new(handler))
     }
 
     /// Registers the handler of an action.

@@ -150,7 +150,7 @@ impl Runtime {
             let opened = tokio::select! {
                 opened = self.open(&mut position, rounds, failures == 0 && !is_moving) => opened,
                 () = shutdown.as_mut(), if drain_until.is_none() => {
-                    self.drain_until = Some(Instant::now() + self.worker.drain_timeout);
+                    self.begin_drain();
                     continue;
                 }
                 () = until(drain_until) => return Err(WorkerError::DrainTimeout { held: self.held.len() }),
@@ -293,7 +293,7 @@ impl Runtime {
                 Some(attempt) = self.heartbeats.1.recv() => self.send_heartbeats(attempt),
                 () = until(self.held.next_due()) => {}
                 () = shutdown.as_mut(), if self.drain_until.is_none() => {
-                    self.drain_until = Some(Instant::now() + self.worker.drain_timeout);
+                    self.begin_drain();
                     self.enqueue(&Drain {}.into());
                 }
                 () = &mut fitness => {}
@@ -319,7 +319,13 @@ impl Runtime {
         earlier.or_else(|| Some((Instant::now() + BYE_TIMEOUT).min(deadline)))
     }
 
+    fn begin_drain(&mut self) {
+        self.drain_until = Some(Instant::now() + self.worker.drain_timeout);
+        self.worker.is_draining.send_replace(true);
+    }
+
     fn retire(&mut self) {
+        self.worker.is_draining.send_replace(true);
         if !std::mem::replace(&mut self.is_retiring, true) {
             self.enqueue(&Drain {}.into());
         }
@@ -416,7 +422,9 @@ impl Runtime {
 
     /// Handles a message from the node. Returns `Some` if the message ends the session.
     fn handle_message(&mut self, received: WithSetup<NodeMessage>) -> Option<SessionEnd> {
-        let WithSetup { message, setup, credential, trace, secrets, grace, begin_before, .. } = received;
+        let WithSetup {
+            message, setup, credential, trace, secrets, grace, begin_before, journal_length, ..
+        } = received;
         match message {
             NodeMessage::Task(order) => {
                 let is_delayed = begin_before.is_some_and(|at| self.time.instant(at) < Instant::now());
@@ -430,7 +438,8 @@ impl Runtime {
                 }
                 let client = self.worker.client.clone();
                 self.start(order, |ctx| {
-                    ctx.in_cluster(client, setup, credential, secrets).with_trace(trace).with_grace(grace)
+                    let ctx = ctx.in_cluster(client, setup, credential, secrets);
+                    ctx.with_trace(trace).with_grace(grace).with_journal(journal_length)
                 });
             }
             NodeMessage::Cancel(order) => self.cancel(order),

@@ -10,12 +10,13 @@ use orc_tests::{Cluster, Options, run_example};
 
 /// This example checks latencies, so it runs alone.
 const TIMED: &str = "performance_monitoring";
-const EXAMPLES: [&str; 6] = [
+const EXAMPLES: [&str; 7] = [
     "basic_usage",
     "advanced_workflow",
     "component_communication",
     "state_management",
     "error_handling",
+    "durable_function",
     TIMED,
 ];
 

@@ -1,0 +1,105 @@
+//! The keys that identify a call in each execution, and the digests of its arguments.
+
+use std::collections::HashMap;
+use std::fmt::Write;
+
+use serde_json::Value;
+use sha2::{Digest, Sha256};
+
+use super::misused;
+use crate::TaskError;
+use crate::wire::Raw;
+use crate::wire::journal::KEY_BYTES_MAX;
+
+/// Half of a SHA-256 hash is enough to notice a change, and keeps the entries small.
+const DIGEST_BYTES: usize = 16;
+
+/// Hands out the keys of one branch.
+pub(super) struct Keys {
+    /// Empty for the function itself. Otherwise the fork and the position, with a slash after each.
+    pub(super) prefix: String,
+    /// How often each name, or each name with an explicit key, has been used.
+    counts: HashMap<String, u32>,
+}
+
+impl Keys {
+    pub(super) fn below(prefix: String) -> Self {
+        Self { prefix, counts: HashMap::new() }
+    }
+
+    pub(super) fn next(&mut self, name: &str, explicit: Option<&str>) -> Result<String, TaskError> {
+        let mut segment = escape(name);
+        segment.extend(explicit.map(bracket));
+        let mut key = [&self.prefix, segment.as_str()].concat();
+        let count = self.counts.entry(segment).or_default();
+        match explicit {
+            None => write!(key, "#{count}").expect("a string accepts text"),
+            Some(_) if *count == 0 => {}
+            Some(_) => return Err(misused(format!("the key {key} is used twice: give each step its own"))),
+        }
+        *count += 1;
+        if key.len() > KEY_BYTES_MAX {
+            let start = &key[..key.floor_char_boundary(100)];
+            return Err(misused(format!(
+                "the key {start}… has more than {KEY_BYTES_MAX} bytes: use shorter names, or fewer nested forks"
+            )));
+        }
+        Ok(key)
+    }
+}
+
+/// Writes an explicit key as part of a segment.
+pub(super) fn bracket(explicit: &str) -> String {
+    format!("[{}]", escape(explicit))
+}
+
+fn escape(name: &str) -> String {
+    let mut escaped = String::with_capacity(name.len());
+    for character in name.chars() {
+        match character {
+            '%' => escaped.push_str("%25"),
+            '/' => escaped.push_str("%2F"),
+            '#' => escaped.push_str("%23"),
+            '[' => escaped.push_str("%5B"),
+            ']' => escaped.push_str("%5D"),
+            other => escaped.push(other),
+        }
+    }
+    escaped
+}
+
+/// Hashes a value, whatever the order of the fields in its objects.
+pub(super) fn digest(value: &Raw) -> String {
+    let text = value.get();
+    let sorted = text.contains('{').then(|| serde_json::from_str::<Value>(text).ok()).flatten();
+    let hash = match sorted {
+        Some(mut value) => {
+            value.sort_all_objects();
+            Sha256::digest(value.to_string())
+        }
+        None => Sha256::digest(text),
+    };
+    hex::encode(&hash[..DIGEST_BYTES])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_name_has_its_own_count() {
+        let mut keys = Keys::below("f#0/3/".to_owned());
+        let calls = [("a", None), ("b", None), ("a", Some("c/7")), ("a", None), ("%/#[]", None)];
+        assert_eq!(
+            calls.map(|(name, explicit)| keys.next(name, explicit).unwrap()),
+            ["f#0/3/a#0", "f#0/3/b#0", "f#0/3/a[c%2F7]", "f#0/3/a#1", "f#0/3/%25%2F%23%5B%5D#0"]
+        );
+    }
+
+    #[test]
+    fn the_order_of_fields_does_not_change_a_digest() {
+        let of = |text: &str| digest(&serde_json::from_str(text).unwrap());
+        assert_eq!(of(r#"[{"a":1,"b":{"c":2,"d":3}}]"#), of(r#"[{"b":{"d":3,"c":2},"a":1}]"#));
+        assert_ne!(of("[1,2]"), of("[2,1]"));
+    }
+}

@@ -1,0 +1,57 @@
+//! Lets a handler pass on a value that is too large for a result, as an artifact.
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use sha2::{Digest, Sha256};
+
+use super::{TaskCtx, TaskError, encode};
+use crate::wire::{ArtifactRef, Raw, codes};
+use crate::{Artifacts, Error, Upload};
+
+impl TaskCtx {
+    /// Stores a value as a JSON artifact of the task's run. Return the reference, and pass it to [`TaskCtx::fetch`].
+    ///
+    /// # Errors
+    /// Returns an error if the value has no JSON form, if the task has no run, or if the upload fails.
+    pub async fn store<T: Serialize + ?Sized>(&self, value: &T) -> Result<ArtifactRef, TaskError> {
+        self.upload(encode(value)?).await
+    }
+
+    /// Reads a value that [`TaskCtx::store`] has stored.
+    ///
+    /// # Errors
+    /// Returns an error if the download fails, or `INVALID_PAYLOAD` if the value is no `T`.
+    pub async fn fetch<T: DeserializeOwned>(&self, file: &ArtifactRef) -> Result<T, TaskError> {
+        serde_json::from_slice(&self.download(file).await?).map_err(|error| {
+            let message = format!("the artifact {} does not have the expected type: {error}", file.id);
+            TaskError::permanent(codes::INVALID_PAYLOAD, message)
+        })
+    }
+
+    async fn upload(&self, json: Raw) -> Result<ArtifactRef, TaskError> {
+        let content = Bytes::copy_from_slice(json.get().as_bytes());
+        // An artifact replaces the task's earlier one of its name, so each content needs its own name.
+        let name = format!("value-{}.json", hex::encode(&Sha256::digest(&content)[..16]));
+        let upload = Upload::artifact(self.task_id(), self.token(), &name).at_least(content.len() as u64);
+        let open = || futures::stream::iter([Ok(content.clone())]);
+        Ok(self.artifacts()?.upload(&upload, open).await.map_err(failed)?.reference())
+    }
+
+    async fn download(&self, file: &ArtifactRef) -> Result<Vec<u8>, TaskError> {
+        let mut content = Vec::new();
+        self.artifacts()?.download(file).write_to(&mut content).await.map_err(failed)?;
+        Ok(content)
+    }
+
+    fn artifacts(&self) -> Result<Artifacts, TaskError> {
+        let client =
+            self.client().ok_or_else(|| failed(Error::Usage("the task has no cluster".to_owned())))?;
+        Ok(client.artifacts())
+    }
+}
+
+fn failed(error: Error) -> TaskError {
+    let message = format!("the transfer of a value failed: {error}");
+    TaskError { retryable: error.is_retryable(), ..TaskError::new(error.code(), message) }
+}
