@@ -22,6 +22,7 @@ mod endings;
 mod event_source;
 mod examples;
 mod exposition;
+mod functions;
 mod health;
 mod invalid_requests;
 // Only a debug build can make a job panic.
