@@ -285,7 +285,9 @@ impl Flow {
             EntryState::Failed => Some(codes::TASK_FAILED),
             EntryState::Cancelled => Some(codes::CANCELLED),
             other => {
-                return self.diverge(&last.key, &format!("this library cannot continue from `{other}`")).await;
+                return self
+                    .diverge(&last.key, &format!("this library cannot continue from `{other}`"))
+                    .await;
             }
         };
         (self.open_call, self.last_result) = (None, self.last_result.max(last.number));

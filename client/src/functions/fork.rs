@@ -52,7 +52,8 @@ pub struct Race<'a, T>(All<'a, T>);
 
 /// The values of the branches by position. They bypass [`Fork`], so that a program has one copy of its code.
 type Results<T> = Arc<Mutex<BTreeMap<usize, T>>>;
-type Branch<'a> = Box<dyn FnOnce(Flow) -> BoxFuture<'a, (Flow, Result<(), TaskError>)> + Send + 'a>;
+type Branch<'a> = Box<dyn FnOnce(Flow) -> BranchWork<'a> + Send + 'a>;
+type BranchWork<'a> = BoxFuture<'a, (Flow, Result<(), TaskError>)>;
 
 struct Fork<'a> {
     parent: &'a mut Flow,
@@ -259,7 +260,7 @@ struct Running<'a, 'p> {
     keys: &'p [String],
     limit: usize,
     unstarted: std::vec::IntoIter<(usize, Branch<'a>)>,
-    active: HashMap<usize, (Waker, BoxFuture<'a, (Flow, Result<(), TaskError>)>)>,
+    active: HashMap<usize, (Waker, BranchWork<'a>)>,
     ended: Vec<Ended>,
     woken: Arc<Woken>,
     /// This fork's share of `Replay::extra_branch_count`.

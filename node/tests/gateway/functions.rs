@@ -296,8 +296,11 @@ async fn each_entry_renews_the_timeout_of_a_task_without_a_run() {
     let orc = client().await;
     let function = Function::new("fn-standalone", async |flow: &mut Flow, (): ()| {
         for _ in 0..25 {
-            flow.step("work", (), async |()| Ok(tokio::time::sleep(Duration::from_millis(100)).await))
-                .await?;
+            flow.step("work", (), async |()| {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+                Ok(())
+            })
+            .await?;
         }
         Ok(flow.sleep("nap", DAY).await.expect_err("only a run can wait").code)
     });

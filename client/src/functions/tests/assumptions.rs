@@ -52,7 +52,7 @@ async fn code_that_is_not_deterministic_fails_its_first_test() {
 async fn a_value_that_leaves_a_step_beside_its_result_is_noticed() {
     let function = Function::new("f", async |flow: &mut Flow, (): ()| {
         let side = AtomicU32::new(0);
-        flow.step("a", (), async |()| Ok(side.store(7, Ordering::Relaxed))).await?;
+        flow.step("a", (), async |()| Ok(side.swap(7, Ordering::Relaxed))).await?;
         flow.step("b", side.into_inner(), echo).await
     });
     assert!(panic_of(function.test(&())).await.contains("b#0 had other arguments"));
@@ -73,7 +73,7 @@ fn version(change: &'static str, done: &Done) -> Function<(), u32> {
                 "type" => flow.step("a", 1, async |_| Ok(String::new())).await.map(drop),
                 _ => flow.step("a", 1, echo).await.map(drop),
             };
-            Ok(caught.unwrap_or_default())
+            caught.or(Ok(()))
         });
         both.await?;
         flow.sleep("nap", DAY).await.map(|()| 0)

@@ -19,7 +19,7 @@ async fn a_step_is_tried_as_often_as_its_error_and_options_allow() {
             flow.step("effects", "b", busy).effects().await,
             flow.step("five", "c", busy).attempts(5).backoff(DAY).await,
             flow.step("permanent", "d", broken).await,
-            flow.step("panics", 0, async |zero: u32| Ok(assert_eq!(zero, 1))).attempts(1).await,
+            flow.step("panics", 0, async |zero: u32| Ok(1 / zero)).attempts(1).await.map(drop),
         ];
         Ok(errors.map(|error| error.unwrap_err()).map(|error| (error.code, error.message, error.retryable)))
     });
