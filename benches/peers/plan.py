@@ -109,6 +109,11 @@ W1 = (
     loop("w1", 3, 256, {"restate": 9}),
 )
 W1_ALONE = tuple(loop("w1", 1, in_flight, {"restate": 4}) for in_flight in (64, 256))
+FUNCTIONS = (
+    loop("functions", 3, 1, latency_bars={"restate": 1}),
+    loop("functions", 3, 64, {"restate": 5}),
+    loop("functions", 3, 256, {"restate": 5}),
+)
 W2 = (
     Measure("w2", 3, 64, (Figure("w2", "rate", {"bullmq": 1.6}),)),
     Measure("w2", 3, 0, (Figure("w2 paced p50 ms", "p50Ms"), Figure("w2 paced p99 ms", "p99Ms")), rate=200),
@@ -125,6 +130,7 @@ W5 = Measure("w5", 3, 64, (Figure("w5 no write ms", "noWriteMs"), Figure("w5 bac
 GROUPS = (
     Group(W1, (restate(3, 24), restate(3, 4)), memory("w1", 3)),
     Group(W1_ALONE, (restate(1, 4),), memory("w1", 1)),
+    Group(FUNCTIONS, (restate(3, 24), restate(3, 4))),
     Group(W2, (Against("bullmq", BullMq),), memory("w2", 3)),
     Group(
         W3,

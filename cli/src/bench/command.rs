@@ -97,6 +97,8 @@ enum WorkloadName {
     W4,
     /// Writing state keys while the leader of the temporary cluster is killed
     W5,
+    /// Runs of a durable function with three recorded steps, timed from request to result
+    Functions,
     /// Waiting time of 10 tasks per second while another fairness key has queued a burst
     Fairness,
     /// Writing state keys, before and after a temporary cluster is filled with waiting runs
@@ -216,6 +218,7 @@ fn work(args: &BenchArgs) -> Result<Workload, String> {
         WorkloadName::W2 => Workload::Tasks { count: args.tasks },
         WorkloadName::W3 => Workload::State(args.op.unwrap_or(StateOp::Put)),
         WorkloadName::Workers => Workload::Fleet,
+        WorkloadName::Functions => Workload::Functions,
         WorkloadName::W4 => Workload::Messages,
         WorkloadName::Waiting => Workload::Waiting { runs: args.runs.unwrap_or(100_000) as usize },
         WorkloadName::Fairness => {

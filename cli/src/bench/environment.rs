@@ -84,7 +84,11 @@ impl Environment {
         self.clients = (0..self.urls.len()).map(client).collect::<Result<_, _>>()?;
         if !matches!(
             options.work,
-            Workload::Runs { .. } | Workload::Tasks { .. } | Workload::Waiting { .. } | Workload::Fleet
+            Workload::Runs { .. }
+                | Workload::Functions
+                | Workload::Tasks { .. }
+                | Workload::Waiting { .. }
+                | Workload::Fleet
         ) {
             return Ok(started);
         }
@@ -109,6 +113,7 @@ impl Environment {
             (Workload::Tasks { .. }, Some(_))
             | (
                 Workload::State(_)
+                | Workload::Functions
                 | Workload::Fleet
                 | Workload::Messages
                 | Workload::Crash { .. }

@@ -1,4 +1,4 @@
-//! `orc bench`: measures one of six workloads, in a closed loop or at a fixed rate. The workloads use the
+//! `orc bench`: measures one of several workloads, in a closed loop or at a fixed rate. The workloads use the
 //! client library. If no cluster is given, the benchmark starts a temporary one.
 
 mod cluster;
@@ -7,6 +7,7 @@ mod crash;
 mod environment;
 mod fairness;
 mod fleet;
+mod functions;
 mod load;
 mod messages;
 mod processor_time;
@@ -75,6 +76,8 @@ pub enum Workload {
     Runs {
         steps: usize,
     },
+    /// Executions of a durable function with three recorded steps, timed from request to result.
+    Functions,
     /// Standalone tasks, timed from the first enqueue until the last task ends.
     Tasks {
         /// The number of tasks. With `None`, tasks are enqueued for the whole duration of the measurement.
@@ -116,6 +119,7 @@ impl Workload {
     pub fn name(self) -> &'static str {
         match self {
             Workload::Runs { .. } => "w1",
+            Workload::Functions => "functions",
             Workload::Tasks { .. } => "w2",
             Workload::State(_) => "w3",
             Workload::Waiting { .. } => "waiting",
@@ -135,6 +139,7 @@ impl Workload {
             Workload::Runs { .. }
             | Workload::Tasks { .. }
             | Workload::Messages
+            | Workload::Functions
             | Workload::Fleet
             | Workload::Crash { .. }
             | Workload::Fairness { .. } => None,
@@ -234,7 +239,10 @@ async fn timed_round(
     environment: &mut Environment,
     options: &Options,
 ) -> Result<(RoundResult, Vec<f64>), BenchError> {
-    if !matches!(options.work, Workload::Runs { .. } | Workload::State(StateOp::Put | StateOp::Get)) {
+    if !matches!(
+        options.work,
+        Workload::Runs { .. } | Workload::Functions | Workload::State(StateOp::Put | StateOp::Get)
+    ) {
         return Ok((one_round(environment, options).await?, Vec::new()));
     }
     let pids = environment.temporary().map(|cluster| cluster.pids()).unwrap_or_default();
@@ -247,6 +255,7 @@ async fn timed_round(
 async fn one_round(environment: &mut Environment, options: &Options) -> Result<RoundResult, BenchError> {
     match (options.work, options.rate) {
         (Workload::Runs { steps }, _) => runs::measure(environment, options, steps).await,
+        (Workload::Functions, _) => functions::measure(environment, options).await,
         (Workload::Tasks { count }, None) => tasks::measure(environment, options, count).await,
         (Workload::Tasks { .. }, Some(rate)) => task_latency::measure(environment, options, rate).await,
         (Workload::State(StateOp::Put) | Workload::Waiting { .. }, _) => {
