@@ -1,6 +1,7 @@
 """Every call of both clients, against a real node."""
 
 import asyncio
+import json
 import subprocess
 import sys
 from datetime import datetime, timedelta, timezone
@@ -131,6 +132,18 @@ def test_a_task_is_scheduled_changed_and_cancelled(client, name):
     first.cancel()
     with pytest.raises(NotCompletedError, match="DEPENDENCY_FAILED"):
         client.tasks.handle(second.id).result(PATIENCE)
+
+
+def test_a_task_has_a_rate_limit_and_a_fairness_key(connect, mock, client, name):
+    options = {"rate_limit": (10, "1s"), "rate_limit_key": "api", "fairness_key": "tenant", "fairness_weight": 2}
+    client.tasks.schedule(name, **options).cancel()
+    node = mock(answer(body={"taskId": "task_1"}))
+    connect(node.url).tasks.schedule(name, **options)
+    sent = json.loads(node.requests[0].body)
+    assert sent["rateLimit"] == {"limit": 10, "per": 1000, "key": "api"}
+    assert sent["fairness"] == {"key": "tenant", "weight": 2}
+    with pytest.raises(UsageError, match="needs a `fairness_key`"):
+        client.tasks.schedule(name, fairness_weight=2)
 
 
 def test_a_list_has_all_its_pages(client, name):

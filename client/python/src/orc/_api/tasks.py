@@ -36,6 +36,10 @@ class Tasks(Api[Mode]):
         run_at: datetime | Duration | None = None,
         dependencies: Sequence[str | TaskHandle[Any]] | None = None,
         labels: Mapping[str, str] | None = None,
+        rate_limit: tuple[int, Duration] | None = None,
+        rate_limit_key: str | None = None,
+        fairness_key: str | None = None,
+        fairness_weight: int | None = None,
         idempotency_key: str | None = None,
     ) -> TaskHandle[Mode]:
         """Creates a task.
@@ -52,8 +56,14 @@ class Tasks(Api[Mode]):
             run_at: The earliest start, as a time or as a delay.
             dependencies: The tasks that must complete first, as ids or handles.
             labels: Labels that the worker must have.
+            rate_limit: How many attempts may start within a period, as in `(10, "1s")`.
+            rate_limit_key: Tasks with the same key and period share the limit. Default: those of the action do.
+            fairness_key: The waiting tasks of an action take turns by this key, such as the name of a tenant.
+            fairness_weight: The key's share of the turns, from 1 to 1,000.
             idempotency_key: The same call with the same key creates only one task within 24 hours.
         """
+        if (rate_limit_key is not None and not rate_limit) or (fairness_weight is not None and fairness_key is None):
+            raise UsageError("`rate_limit_key` needs a `rate_limit`, and `fairness_weight` needs a `fairness_key`")
         body = _defaults(action)
         if retries is not None:
             body["retry"] = {"limit": retries + 1}
@@ -68,6 +78,8 @@ class Tasks(Api[Mode]):
             runAt=_timestamp(run_at) if isinstance(run_at, datetime) else milliseconds(run_at),
             dependencies=dependencies and [getattr(each, "id", each) for each in dependencies],
             labels=labels,
+            rateLimit=rate_limit and present(limit=rate_limit[0], per=milliseconds(rate_limit[1]), key=rate_limit_key),
+            fairness=None if fairness_key is None else present(key=fairness_key, weight=fairness_weight),
         )
         return TaskHandle(self._connection, (await self._connection.post("/tasks", body, idempotency_key))["taskId"])
 
