@@ -1,6 +1,7 @@
 """Client and worker library for the workflow orchestrator `orc`.
 
-`Orchestrator` and `OrchestratorSync` call a cluster. A `Worker` executes the functions that `@task` marks.
+`Orchestrator` and `OrchestratorSync` call a cluster. A `Worker` executes the functions that `@task` marks,
+and the durable functions that `@function` marks. `orc.testing` runs the latter without a cluster.
 """
 
 from importlib import import_module
@@ -19,6 +20,13 @@ if TYPE_CHECKING:
     from ._errors import NotCompletedError as NotCompletedError
     from ._errors import OrcError as OrcError
     from ._errors import UsageError as UsageError
+    from ._functions.definition import Function as Function
+    from ._functions.definition import function as function
+    from ._functions.entries import FlowCancelledError as FlowCancelledError
+    from ._functions.entries import StepError as StepError
+    from ._functions.flow import Flow as Flow
+    from ._functions.flow import Signal as Signal
+    from ._functions.flow import Winner as Winner
     from ._values import Priority as Priority
     from ._values import encode_json as encode_json
     from ._worker.context import Context as Context
@@ -37,6 +45,9 @@ else:
         "._api.tasks": ("TaskHandle",),
         "._core.modes": ("Async", "Stream", "StreamSync", "Sync"),
         "._errors": ("EventsCompactedError", "NotCompletedError", "OrcError", "UsageError"),
+        "._functions.definition": ("Function", "function"),
+        "._functions.entries": ("FlowCancelledError", "StepError"),
+        "._functions.flow": ("Flow", "Signal", "Winner"),
         "._values": ("Priority", "encode_json"),
         "._worker.context": ("Context",),
         "._worker.failures": ("TaskError",),

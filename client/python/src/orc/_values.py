@@ -75,7 +75,8 @@ def encode_json(value: Any) -> str:
     return _ENCODER.encode(value)
 
 
-def _simplify(value: Any) -> Any:
+def simplify(value: Any) -> Any:
+    """Converts a value that `json.dumps` does not know to one that it may know."""
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
     if hasattr(value, "model_dump"):
@@ -106,7 +107,7 @@ def _leaves(value: Any) -> Iterator[Any]:
     if hasattr(value, "model_dump"):
         value = [vars(value), getattr(value, "model_extra", None)]
     elif dataclasses.is_dataclass(value):
-        value = _simplify(value)
+        value = simplify(value)
     if isinstance(value, (Mapping, list, tuple, set, frozenset)):
         for each in value.items() if isinstance(value, Mapping) else value:
             yield from _leaves(each)
@@ -114,7 +115,7 @@ def _leaves(value: Any) -> Iterator[Any]:
         yield value
 
 
-_ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_simplify)
+_ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=simplify)
 
 
 def json_bytes(value: Any, encoder: Encoder = encode_json) -> bytes:

@@ -262,6 +262,30 @@ class QuestionAnswer(View):
 
 
 @dataclass(frozen=True)
+class JournalEntry(View):
+    """An entry in the journal of a durable function. Of the entries with one key, the last one counts."""
+
+    number: int
+    key: str
+    kind: str
+    state: str
+    value: Any
+    error: Failure | None
+    at: datetime
+
+
+@dataclass(frozen=True)
+class Divergence(View):
+    """A live run that new code does not fit. `key` names the entry, unless the code has failed between two calls."""
+
+    function: str
+    run_id: str | None
+    task_id: str
+    key: str | None
+    reason: str
+
+
+@dataclass(frozen=True)
 class Delivery(View):
     """A change of a repository or a manual run. `reason` says why it, or one of the files, started no run."""
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
 
 from .._core.connection import Call, Connection
 from .._core.feed import Feed
@@ -11,9 +11,12 @@ from .._core.modes import Api, Items, Mode, operation, stream
 from .._core.nodes import path
 from .._errors import NotCompletedError
 from .._values import Duration, Priority, json_bytes, present
-from ..views import Event, LogLine, RunView
+from ..views import Divergence, Event, LogLine, RunView
 from .events import seq_before
 from .reading import Names, follow_events, follow_log, label_filter, pages, read_log, wait_for_end
+
+if TYPE_CHECKING:
+    from .._worker.handlers import Task
 
 END_EVENTS = {
     *("workflow.completed", "workflow.failed", "workflow.cancelled", "workflow.timedOut"),
@@ -85,6 +88,16 @@ class Runs(Api[Mode]):
         route, body = path("/signals/{}", name), {"run": {**start_body(workflow, inputs), **options}, "data": data}
         call = Call("POST", route, body, headers=_trace_headers(trace), idempotency_key=idempotency_key)
         return RunHandle(self._connection, (await self._connection.call(call))["runId"])
+
+    @operation
+    async def check_replay(self, functions: Iterable[Task[..., Any]]) -> Sequence[Divergence]:
+        """Replays durable functions against the journals of their live runs, and returns the runs that do not fit.
+
+        Call it before you deploy new code. It executes no step and writes nothing, but the code between steps runs.
+        """
+        from .replays import check_replay
+
+        return await check_replay(self._connection, functions)
 
     def handle(self, id: str) -> RunHandle[Mode]:
         """Returns the handle of an existing run, without calling the cluster."""

@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import json
 import math
-import time
 import weakref
 from collections import deque
 from collections.abc import Callable, Mapping
@@ -106,6 +105,7 @@ class Attempts:
                 return
             self._abandon(older)
         context = Context(order, self._outbox, self._settings.nodes)
+        context._encoder = self._settings.encoder
         attempt = self._held[context.task_id] = Attempt(context, self._settings.tasks.get(context.action))
         if attempt.handler is None:
             detail = f"this worker has no handler for {context.action}"
@@ -168,7 +168,8 @@ class Attempts:
             )
         limit = min((each for each in (own_limit, time_left) if each is not None), default=None)
         if limit is not None:
-            attempt.context._deadline = time.monotonic() + limit
+            attempt.context._time_limit = limit
+            attempt.context._restart_clock()
             attempt.set_timer(self._loop.call_later(limit, self._time_out, attempt))
 
     def _fill_slots(self) -> None:
@@ -196,6 +197,10 @@ class Attempts:
         attempt.running.add_done_callback(ended)
 
     def _time_out(self, attempt: Attempt) -> None:
+        # Each write to the journal moves the deadline.
+        if time_left := attempt.context.time_left:
+            attempt.set_timer(self._loop.call_later(time_left, self._time_out, attempt))
+            return
         self._interrupt(attempt, TaskError("TASK_TIMEOUT", "the attempt did not end before its deadline"))
 
     def _interrupt(self, attempt: Attempt, reason: TaskError) -> None:
@@ -266,7 +271,9 @@ class Attempts:
         if isinstance(variables, TaskError):
             return self._fail(attempt, variables)
         if (size := max(len(output), len(variables))) > OUTPUT_BYTES_MAX:
-            detail = f"the result has {size} bytes, the limit is {OUTPUT_BYTES_MAX}: return a reference to the data"
+            detail = (
+                f"the result has {size} bytes, the limit is {OUTPUT_BYTES_MAX}: return the reference of `ctx.store`"
+            )
             return self._fail(attempt, TaskError("INVALID_OUTPUT", detail, retryable=False))
         return encode(
             "complete", **reference(attempt.id), output=output, vars=variables or None, inTime=attempt.in_time

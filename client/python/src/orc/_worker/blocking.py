@@ -49,6 +49,7 @@ async def warn_of_blocks(silence_max: Callable[[], float]) -> None:
         if (blocked := time.monotonic() - began) > max(silence_max(), 2 * WATCH_INTERVAL):
             logger.warning(
                 "the event loop was blocked or suspended for %.1f s, so heartbeats were late and tasks may run again: "
-                "make a handler that blocks a plain `def`, or use `asyncio.to_thread`",
+                "make a handler or step that blocks a plain `def`. If it is one already, it holds the interpreter's "
+                "lock (GIL) in a long native call: move that call to a process, as with `ProcessPoolExecutor`",
                 blocked,
             )

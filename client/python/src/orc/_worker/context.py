@@ -9,8 +9,9 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Literal
 
 from .._errors import UsageError
-from .._values import Duration, seconds
+from .._values import Duration, Encoder, encode_json, json_bytes, seconds
 from ..views import QuestionAnswer
+from . import artifacts
 from .failures import TaskError, parked
 from .questions import Question, request_body
 
@@ -18,6 +19,8 @@ if TYPE_CHECKING:
     from .._api.orchestrator import Orchestrator, OrchestratorSync
     from .._core.nodes import Nodes
     from .outbox import Outbox
+
+TRANSFER_TIMEOUTS: dict[str, Any] = {"timeout": "10m", "attempt_timeout": "1m"}
 
 
 class Context:
@@ -56,6 +59,9 @@ class Context:
         self.vars: dict[str, Any] = {}
         self._outbox = outbox
         self._nodes = nodes
+        self._encoder: Encoder = encode_json
+        self._journal_length: int = order.get("journalLength", 0)
+        self._time_limit: float | None = None
         self._deadline: float | None = None
         self._stopped = threading.Event()
         # Whether the attempt was cancelled or has timed out.
@@ -132,6 +138,36 @@ class Context:
         with OrchestratorSync(**self._client_settings(None)) as client:
             return self._answer_or_park(client.request("POST", route, body=body))
 
+    async def store(self, value: Any) -> dict[str, Any]:
+        """Stores a value of any size as an artifact of the run, and returns a small reference to it."""
+        from .._api.orchestrator import Orchestrator
+
+        upload = await asyncio.to_thread(self._upload, value)
+        async with Orchestrator(**self._client_settings(None), **TRANSFER_TIMEOUTS) as client:
+            return artifacts.reference_of(await client.request(**upload))
+
+    def store_sync(self, value: Any) -> dict[str, Any]:
+        """Like `store`, for blocking code."""
+        from .._api.orchestrator import OrchestratorSync
+
+        with OrchestratorSync(**self._client_settings(None), **TRANSFER_TIMEOUTS) as client:
+            return artifacts.reference_of(client.request(**self._upload(value)))
+
+    async def fetch(self, reference: Mapping[str, Any]) -> Any:
+        """Returns the JSON of a value that `store` has stored."""
+        from .._api.orchestrator import Orchestrator
+
+        async with Orchestrator(**self._client_settings(self.credential), **TRANSFER_TIMEOUTS) as client:
+            content = await client.request("GET", artifacts.content_path(reference))
+        return await asyncio.to_thread(artifacts.unpack, content)
+
+    def fetch_sync(self, reference: Mapping[str, Any]) -> Any:
+        """Like `fetch`, for blocking code."""
+        from .._api.orchestrator import OrchestratorSync
+
+        with OrchestratorSync(**self._client_settings(self.credential), **TRANSFER_TIMEOUTS) as client:
+            return artifacts.unpack(client.request("GET", artifacts.content_path(reference)))
+
     def orchestrator(self) -> Orchestrator:
         """Returns a new client that acts as this attempt, with the `permissions` of its workflow."""
         from .._api.orchestrator import Orchestrator
@@ -143,6 +179,9 @@ class Context:
         from .._api.orchestrator import OrchestratorSync
 
         return OrchestratorSync(**self._client_settings(self.credential))
+
+    def _upload(self, value: Any) -> dict[str, Any]:
+        return artifacts.upload(self.task_id, self.token, json_bytes(value, self._encoder))
 
     def _answer_or_park(self, asked: Mapping[str, Any]) -> QuestionAnswer:
         if "answer" in asked and not self._is_parked:
@@ -157,6 +196,10 @@ class Context:
             if self._on_park:
                 self._on_park(error)
         return error
+
+    def _restart_clock(self) -> None:
+        if self._time_limit is not None:
+            self._deadline = time.monotonic() + self._time_limit
 
     def _is_in_time(self) -> bool:
         """A handler that blocks the event loop can pass its deadline before the timer fires."""

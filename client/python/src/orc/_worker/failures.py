@@ -74,6 +74,14 @@ def parked() -> ParkedError:
     return ParkedError(PARKED, "the task gave up its slot to wait for an answer", retryable=False)
 
 
+class SuspendedError(TaskError):
+    """Ends an attempt of a durable function until its journal has an entry after `seen`, or its run is resumed."""
+
+    def __init__(self, code: str, message: str, *, wait: Literal["journal", "resume"], seen: int | None = None) -> None:
+        super().__init__(code, message, retryable=False)
+        self.fields = {"wait": wait, "seen": seen}
+
+
 def find_task_error(raised: BaseException) -> TaskError | None:
     """Returns the `TaskError` that an exception is, or has among its causes and members. A final one comes first."""
     errors, seen = [raised], {id(raised)}
@@ -97,7 +105,9 @@ def crashed(error: BaseException) -> TaskError:
 
 
 def no_verdict(error: TaskError) -> dict[str, Any]:
-    """Returns the fields `wait` and `unfit` of `fail`."""
+    """Returns the fields `wait`, `seen` and `unfit` of `fail`."""
+    if isinstance(error, SuspendedError):
+        return error.fields
     wait, unfit = ("answer", None) if error.code == PARKED else error._no_verdict
     return {"wait": wait, "unfit": unfit}
 

@@ -9,7 +9,7 @@ import re
 import sys
 import typing
 from collections.abc import Callable
-from types import MethodType, SimpleNamespace
+from types import MethodType
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from .._errors import UsageError
@@ -17,9 +17,12 @@ from .._values import Duration, encode_json, milliseconds, present
 from .context import Context
 from .failures import TaskError
 from .payloads import converter
+from .signatures import advice, evaluate, given_parameters, is_async, is_method, wants_flow
 
 if TYPE_CHECKING:
     from typing_extensions import ParamSpec
+
+    from .._functions.flow import Flow
 
     P = ParamSpec("P")
 else:
@@ -36,7 +39,8 @@ def task(
     """Makes a function the handler of an action.
 
     The function takes the payload, and optionally a `Context`. The payload is converted to the annotated type. An
-    `async def` runs in the worker's event loop, and any other function runs in a thread.
+    `async def` runs in the worker's event loop, and any other function runs in a thread. An `async def` whose second
+    parameter is annotated as `Flow` can record its steps.
 
     The cluster takes the limits of a task from its creator. `tasks.schedule(function)` and `function.step()` pass
     these options on. For other tasks, the worker enforces them as upper bounds, and warns if the creator's limits
@@ -47,12 +51,8 @@ def task(
         timeout: The time limit of one attempt.
         retries: How many attempts may follow the first.
     """
-    _check_name(action, "task")
-    if retries is not None and not (type(retries) is int and 0 <= retries <= RETRIES_MAX):
-        raise UsageError(f"`retries` of {action} must be an integer from 0 to {RETRIES_MAX}, not {retries!r}")
-    timeout_ms = milliseconds(timeout)
-    if timeout_ms == 0:
-        raise UsageError(f"`timeout` of {action} must be at least 1 ms")
+    check_name(action, "task")
+    timeout_ms = check_limits(action, timeout, retries)
     return lambda function: Task(action, function, timeout_ms, retries)
 
 
@@ -61,11 +61,22 @@ def message(type: str) -> Callable[[Callable[P, R]], MessageHandler[P, R]]:
 
     The function takes the payload, and returns the reply. If it raises, a durable message is delivered again.
     """
-    _check_name(type, "message")
+    check_name(type, "message")
     return lambda function: MessageHandler(type, function)
 
 
-def _check_name(name: object, decorator: str) -> None:
+def check_limits(action: str, timeout: Duration | None, retries: int | None) -> int | None:
+    """Checks the options of a decorator, and returns its timeout in milliseconds."""
+    if retries is not None and not (type(retries) is int and 0 <= retries <= RETRIES_MAX):
+        raise UsageError(f"`retries` of {action} must be an integer from 0 to {RETRIES_MAX}, not {retries!r}")
+    timeout_ms = milliseconds(timeout)
+    if timeout_ms == 0:
+        raise UsageError(f"`timeout` of {action} must be at least 1 ms")
+    return timeout_ms
+
+
+def check_name(name: object, decorator: str) -> None:
+    """Catches a decorator without its parentheses."""
     if not (isinstance(name, str) and name):
         raise TypeError(f'@{decorator} needs a name, as in @{decorator}("train_model"), not {name!r}')
 
@@ -74,28 +85,32 @@ class Handler(Generic[P, R]):
     """A function with a checked signature. Calling it calls the function, which is handy in tests."""
 
     _parameters: tuple[str, ...]
+    _is_durable = False
 
     def __init__(self, name: str, function: Callable[P, R]) -> None:
         functools.update_wrapper(self, function, updated=())
         self.name = name
         self._function = function
-        bodies = (function, type(function).__call__)
-        self.is_async = any(map(inspect.iscoroutinefunction, bodies))
+        self.is_async = is_async(function)
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
             raise TypeError(f"the handler of {name} is a generator: return the output instead")
 
-        self._needs_instance = _is_method(function)
+        self._needs_instance = is_method(function)
         called = MethodType(function, object()) if self._needs_instance else function
-        parameters = _given_parameters(called, len(self._parameters))
+        parameters = given_parameters(called, len(self._parameters))
         if parameters is None:
             forms = " or ".join(f"({', '.join(self._parameters[: end + 1])})" for end in range(len(self._parameters)))
             raise TypeError(f"the handler of {name} must take {forms}")
         self._takes_context = len(parameters) > 1
+        self._takes_flow = self._is_durable or (self._takes_context and wants_flow(parameters[1]))
+        if self._takes_flow and not self.is_async:
+            # A thread cannot be stopped at a wait without an exception that its code could catch.
+            raise TypeError(f"the durable function {name} must be an `async def`: put code that blocks into its steps")
         try:
-            self._convert = converter(_annotation(function, parameters[0]))
+            self._convert = converter(evaluate(function, parameters[0].annotation))
         except (NameError, TypeError) as error:
             place = f"the type of `{parameters[0].name}` in the handler of {name}"
-            raise TypeError(f"{place}: {error}{_advice(error)}") from error
+            raise TypeError(f"{place}: {error}{advice(error)}") from error
 
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R:
         """Calls the function without any conversion."""
@@ -126,7 +141,7 @@ class Handler(Generic[P, R]):
         vars(bound).update(vars(self), _function=MethodType(self._function, instance), _needs_instance=False)
         return bound
 
-    def apply(self, payload: Any, context: Context | None) -> Any:
+    def apply(self, payload: Any, context: Context | Flow | None) -> Any:
         """Converts a JSON payload and calls the function, as a worker does."""
         try:
             converted = self._convert(payload)
@@ -198,53 +213,3 @@ def _with_timeout_as_data(config: Any) -> Any:
         return config
     may_be_duration = re.fullmatch(r'"? *[\d.][\w .]*"?', literal)
     return {**payload, "timeout": "${{ " + literal + " }}"} if may_be_duration else config
-
-
-def _is_method(function: Callable[..., Any]) -> bool:
-    """A decorator runs before the class exists, so only the names of the function and its first parameter tell."""
-    inner = inspect.unwrap(function, stop=inspect.ismethod)
-    scope = getattr(inner, "__qualname__", "").rpartition(".")[0]
-    is_in_class = bool(scope) and not scope.endswith(">")
-    return is_in_class and inspect.isfunction(inner) and inner.__code__.co_varnames[:1] in (("self",), ("cls",))
-
-
-def _given_parameters(function: Callable[..., Any], count_max: int) -> list[inspect.Parameter] | None:
-    """Returns the parameters that the worker fills, or `None` if the function cannot be called that way."""
-    if sys.version_info >= (3, 14):
-        from annotationlib import Format
-
-        # The annotation of `ctx` may be a name that only type checkers import.
-        signature = inspect.signature(function, annotation_format=Format.FORWARDREF)
-    else:
-        signature = inspect.signature(function)
-    positional = [each for each in signature.parameters.values() if each.kind <= each.POSITIONAL_OR_KEYWORD]
-    given = positional[:1] + [each for each in positional[1:count_max] if _wants_context(each)]
-    try:
-        signature.bind(*given)
-    except TypeError:
-        return None
-    return given or None
-
-
-def _wants_context(parameter: inspect.Parameter) -> bool:
-    """Any other parameter keeps its default, as `factor` does in `def scale(payload, factor=2)`."""
-    is_named = parameter.name in ("ctx", "context") or re.search(r"\bContext\b", str(parameter.annotation))
-    return parameter.default is parameter.empty or bool(is_named)
-
-
-def _advice(error: Exception) -> str:
-    """Explains the two ways in which an annotation fails only when it is evaluated."""
-    if isinstance(error, NameError):
-        return ": define or import it at the top level of the module, before the handler"
-    if sys.version_info < (3, 10) and "for |" in str(error):
-        return ": Python 3.9 cannot evaluate `A | B`, so use `Optional` or `Union`"
-    return ""
-
-
-def _annotation(function: Callable[..., Any], parameter: inspect.Parameter) -> Any:
-    """Evaluates the annotation of one parameter, which may be text."""
-    if parameter.annotation is parameter.empty:
-        return Any
-    inner = inspect.unwrap(function.func if isinstance(function, functools.partial) else function)
-    names = getattr(inner, "__globals__", None) or vars(sys.modules[inner.__module__])
-    return typing.get_type_hints(SimpleNamespace(__annotations__={"payload": parameter.annotation}), names)["payload"]

@@ -52,35 +52,8 @@ class Link:
     @classmethod
     async def open(cls, nodes: Nodes, node: Node, component: str, query: Mapping[str, str]) -> Link:
         """Connects to a node. The error is retryable unless no node will accept this worker."""
-        token, target = nodes.token, path("/api/v1/components/{}/connect", component)
-        target += "?" + urlencode(query)
-        try:
-            link = cls(
-                await _DirectConnect(
-                    "ws" + node.url.removeprefix("http") + target,
-                    additional_headers=nodes.authorization(node),
-                    user_agent_header=f"orc-python/{__version__}",
-                    ssl=nodes.tls if node.uses_tls else None,
-                    host=node.name.chosen or node.name.host,
-                    logger=_socket_logger,
-                    proxy=None,
-                    compression=None,
-                    open_timeout=OPEN_TIMEOUT,
-                    ping_interval=None,
-                    max_size=FRAME_BYTES_MAX,
-                    create_connection=_Socket,
-                )
-            )
-        except InvalidStatus as refusal:
-            error = nodes.explain(node, _refusal(refusal.response.status_code, bytes(refusal.response.body)))
-            if error.status == 401 and nodes.renew_token(token):
-                error.retryable = True
-            raise error from None
-        except (OSError, EOFError, asyncio.TimeoutError, WebSocketException) as cause:
-            error = broken(f"{node.url} cannot be reached: {str(cause) or 'timed out'}")
-            raise nodes.no_answer(node, cause, error) from cause
-        nodes.record_answer(node)
-        return link
+        target = path("/api/v1/components/{}/connect", component) + "?" + urlencode(query)
+        return cls(await open_socket(nodes, node, target))
 
     @property
     def silence(self) -> float:
@@ -206,6 +179,36 @@ class _DirectConnect(connect):
     def process_redirect(self, exc: Exception) -> Exception | str:
         """Follows no redirect, which could take the token to another host."""
         return exc
+
+
+async def open_socket(nodes: Nodes, node: Node, target: str) -> ClientConnection:
+    """Opens a WebSocket with the worker's token. The error is retryable unless no node will accept it."""
+    token = nodes.token
+    try:
+        socket = await _DirectConnect(
+            "ws" + node.url.removeprefix("http") + target,
+            additional_headers=nodes.authorization(node),
+            user_agent_header=f"orc-python/{__version__}",
+            ssl=nodes.tls if node.uses_tls else None,
+            host=node.name.chosen or node.name.host,
+            logger=_socket_logger,
+            proxy=None,
+            compression=None,
+            open_timeout=OPEN_TIMEOUT,
+            ping_interval=None,
+            max_size=FRAME_BYTES_MAX,
+            create_connection=_Socket,
+        )
+    except InvalidStatus as refusal:
+        error = nodes.explain(node, _refusal(refusal.response.status_code, bytes(refusal.response.body)))
+        if error.status == 401 and nodes.renew_token(token):
+            error.retryable = True
+        raise error from None
+    except (OSError, EOFError, asyncio.TimeoutError, WebSocketException) as cause:
+        error = broken(f"{node.url} cannot be reached: {str(cause) or 'timed out'}")
+        raise nodes.no_answer(node, cause, error) from cause
+    nodes.record_answer(node)
+    return socket
 
 
 def broken(detail: str) -> OrcError:

@@ -54,6 +54,12 @@ def converter(annotation: Any) -> Callable[[Any], Any]:
     return convert_payload
 
 
+def strict_converter(annotation: Any, place: str) -> Callable[[Any], Any]:
+    """Like `converter`, for a value whose `null` never stands for an empty object."""
+    convert = _Builder().build(annotation)
+    return lambda value: convert(value, place)
+
+
 class _Builder:
     def __init__(self) -> None:
         # A class is entered here before its fields are built, so that it can contain itself.

@@ -11,7 +11,7 @@ from .._values import Duration, milliseconds, present
 
 @dataclass(frozen=True)
 class Question:
-    """The argument of `Context.ask`. With the same content, it is the same question and keeps its answer.
+    """The argument of `ask`. With the same content, it is the same question and keeps its answer.
 
     Attributes:
         prompt: The text for the approvers.
@@ -38,6 +38,11 @@ class Question:
 
 def request_body(question: Question, token: int) -> dict[str, Any]:
     """Returns the body of `POST /tasks/{id}/questions`."""
+    return {"token": token, "question": question_fields(question)}
+
+
+def question_fields(question: Question) -> dict[str, Any]:
+    """Returns a question as the API reads it."""
     fields = vars(question) | {"timeout": milliseconds(question.timeout)}
     fields["selfApproval"] = fields.pop("self_approval")
-    return {"token": token, "question": present(**fields)}
+    return present(**fields)

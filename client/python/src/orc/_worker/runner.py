@@ -3,42 +3,38 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
-import contextvars
 import inspect
-import queue
-import threading
 import traceback
-from collections.abc import Callable
 from typing import Any, Union
 
 from .._core.nodes import logger
 from .._errors import UsageError
+from .._functions.execution import execute
 from .._values import Encoder, json_bytes
 from .blocking import Turns
 from .capture import captured
+from .channel import Channel
 from .context import Context
 from .failures import ParkedError, TaskError, crashed, find_task_error
 from .handlers import Handler
+from .journals import ClusterHost
+from .threads import Threads
 
 Outcome = Union[bytes, TaskError]
 """The encoded output of a handler, or its failure."""
 
 
 class Runner:
-    """Its callers limit how many handlers run, and with that the number of threads.
+    """Its callers limit how many handlers run."""
 
-    The threads are daemons, unlike those of a `ThreadPoolExecutor`, so a stuck handler cannot keep the process alive.
-    """
-
-    def __init__(self, encoder: Encoder, captures_output: bool) -> None:
+    def __init__(self, encoder: Encoder, captures_output: bool, channel: Channel, draining: asyncio.Event) -> None:
+        self._channel = channel
+        self._draining = draining
         self._captures_output = captures_output
         self._encoder = encoder
         self._loop = asyncio.get_running_loop()
         self._running: set[asyncio.Future[Outcome]] = set()
-        self._jobs: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
-        self._thread_count = 0
-        self._job_count = 0
+        self._threads = Threads()
         self._turns = Turns()
 
     def start(self, handler: Handler[..., Any], payload: Any, context: Context | None) -> asyncio.Future[Outcome]:
@@ -47,15 +43,14 @@ class Runner:
         if handler.is_async:
             running = self._loop.create_task(self._await(handler, payload, context))
         else:
-            running = self._in_thread(lambda: self._call(handler, payload, context))
+            running = self._threads.run(lambda: self._call(handler, payload, context))
         self._running.add(running)
         running.add_done_callback(self._running.discard)
         return running
 
     async def close(self, grace: float) -> None:
         """Interrupts all handlers, gives them time to clean up, and ends the threads that are free."""
-        for _ in range(self._thread_count):
-            self._jobs.put(None)
+        self._threads.close()
         for running in self._running:
             interrupt(running)
         if self._running:
@@ -76,6 +71,9 @@ class Runner:
         await self._turns.take()
         try:
             with captured(context if self._captures_output else None):
+                if context and handler._takes_flow:
+                    host = ClusterHost(context, self._encoder, self._threads, self._channel, self._draining)
+                    return self.encode(await execute(handler.apply, payload, host, context._journal_length))
                 return self.encode(await handler.apply(payload, context))
         except (asyncio.CancelledError, KeyboardInterrupt, GeneratorExit):
             raise
@@ -92,31 +90,6 @@ class Runner:
             return _failure(handler, context, error)
         finally:
             _record_end(context)
-
-    def _in_thread(self, call: Callable[[], Outcome]) -> asyncio.Future[Outcome]:
-        future: asyncio.Future[Outcome] = self._loop.create_future()
-        variables = contextvars.copy_context()
-
-        def job() -> None:
-            result = variables.run(call)
-            # The thread can outlive the loop.
-            with contextlib.suppress(RuntimeError):
-                self._loop.call_soon_threadsafe(end, result)
-
-        def end(result: Outcome) -> None:
-            self._job_count -= 1
-            future.set_result(result)
-
-        self._job_count += 1
-        if self._job_count > self._thread_count:
-            self._thread_count += 1
-            threading.Thread(target=self._work, name=f"orc-handler-{self._thread_count}", daemon=True).start()
-        self._jobs.put(job)
-        return future
-
-    def _work(self) -> None:
-        while job := self._jobs.get():
-            job()
 
 
 def interrupt(running: asyncio.Future[Outcome]) -> None:

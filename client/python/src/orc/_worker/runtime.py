@@ -17,6 +17,7 @@ from .._values import present
 from .attempts import Attempts
 from .blocking import warn_of_blocks
 from .capture import standard_streams
+from .channel import Channel
 from .leader_watch import LeaderWatch, WatchedSession, find_leader
 from .link import Link, broken
 from .messages import DurableMessages, Messages
@@ -45,7 +46,8 @@ class Runtime:
         self.last_failure = broken("no node has answered")
         self._settings = settings
         self._outbox = Outbox()
-        self._runner = Runner(settings.encoder, settings.captures_output)
+        self._channel = Channel(settings.nodes)
+        self._runner = Runner(settings.encoder, settings.captures_output, self._channel, self.stop_requested)
         self._attempts = Attempts(settings, self._runner, self._outbox, self.stop_requested.set)
         self._messages = Messages(settings.messages, self._runner, self._outbox)
         self._durable = DurableMessages(self._messages, self._outbox)
@@ -81,7 +83,10 @@ class Runtime:
             await asyncio.gather(*parts, return_exceptions=True)
             self._attempts.abandon_all()
             self._durable.begin_session()
-            await self._runner.close(self._settings.cancel_grace)
+            try:
+                await self._runner.close(self._settings.cancel_grace)
+            finally:
+                await self._channel.close()
 
     async def _hold_sessions(self) -> None:
         nodes, failure_count, warn_at = self._settings.nodes, 0, time.monotonic() + OUTAGE_WARNING_FIRST
@@ -142,6 +147,7 @@ class Runtime:
                     pass
             if message["type"] == "welcome":
                 self._begin_session(link, message)
+                self._channel.move_to(position)
                 if nodes.follows_leader:
                     self._follow_leader(link, position, message)
                 while (message := await link.receive()).get("type") != "bye":

@@ -20,6 +20,7 @@ from .._values import Duration, Encoder, encode_json, seconds
 from .handlers import Handler, MessageHandler, Task
 from .runtime import Runtime
 from .settings import Settings
+from .threads import in_own_loop
 
 H = TypeVar("H", bound="Handler[..., Any]")
 
@@ -62,7 +63,7 @@ class Worker:
         """Checks the arguments, without connecting.
 
         Args:
-            tasks: Functions that `@task` has marked.
+            tasks: Functions that `@task` or `@function` has marked.
             messages: Functions that `@message` has marked.
             slots: How many tasks run at once. Default: the number of processors.
             id: The component id, to which messages are sent. Default: a new random one.
@@ -121,7 +122,7 @@ class Worker:
             asyncio.get_running_loop()
             raise UsageError("`run()` would block the running event loop: use `await worker.serve()`")
         with _on_first_signal(self.stop):
-            _in_own_loop(self.serve)
+            in_own_loop(self.serve)
 
     async def serve(self) -> None:
         """Works until `stop()`, and then drains. Cancelling this call abandons the attempts. It handles no signal."""
@@ -164,7 +165,7 @@ class Worker:
 
         def work() -> None:
             try:
-                _in_own_loop(serve)
+                in_own_loop(serve)
             except BaseException as error:
                 (self._ended if entered.done() else entered).set_exception(error)
             else:
@@ -208,20 +209,6 @@ def _report_failure(serving: asyncio.Task[None]) -> None:
     """The block of a background worker raises its error only at its end, which can be much later."""
     if not serving.cancelled() and serving.exception():
         logger.error("the worker has given up: %s", serving.exception())
-
-
-def _in_own_loop(main: Callable[[], Any]) -> None:
-    """Unlike `asyncio.run`, this leaves the current loop of the thread as it is."""
-    loop = asyncio.new_event_loop()
-    try:
-        loop.run_until_complete(main())
-        if remaining := asyncio.all_tasks(loop):
-            for task in remaining:
-                task.cancel()
-            loop.run_until_complete(asyncio.wait(remaining, timeout=1))
-        loop.run_until_complete(loop.shutdown_asyncgens())
-    finally:
-        loop.close()
 
 
 @contextlib.contextmanager

@@ -1,0 +1,1 @@
+"""Durable functions. `execution.py` begins with the overview."""

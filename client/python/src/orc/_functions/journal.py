@@ -1,0 +1,96 @@
+"""The worker's copy of a journal, with the indexes that keep the cost of a call independent of its length."""
+
+from __future__ import annotations
+
+import heapq
+from collections import defaultdict
+from collections.abc import Iterator
+from functools import cached_property
+
+from .entries import Entry
+
+
+class Journal:
+    """The entries since the last restart.
+
+    Attributes:
+        read: The number of the last entry.
+        entry_count: How many entries a replay has to read.
+        restart: The entry with which the journal begins, if the function has restarted.
+        stopping: Why the function should clean up and end.
+    """
+
+    def __init__(self) -> None:
+        self.read = 0
+        self.stopping: str | None = None
+        self._begin(None)
+
+    def _begin(self, restart: Entry | None) -> None:
+        self.restart = restart
+        self.entry_count = 0
+        self.latest: dict[str, Entry] = {}
+        self._earlier: list[Entry] = []
+        # For each fork, the `waiting` entries below it that no race has dropped: their numbers and branches.
+        self._waits: defaultdict[str, dict[int, str]] = defaultdict(dict)
+        self._wait_keys: dict[int, str] = {}
+
+    def add(self, entry: Entry) -> None:
+        """Takes the next entry."""
+        key, kind, state = entry["key"], entry["kind"], entry["state"]
+        self.read = entry["number"]
+        if kind == "restart" and state == "completed":
+            self._begin(entry)
+            return
+        self.entry_count += 1
+        self.latest[key] = entry
+        if entry.get("earlier"):
+            self._earlier.append(entry)
+        if state == "waiting" and "/" in key:
+            self._wait_keys[self.read] = key
+            for fork, position in forks_above(key):
+                self._waits[fork][self.read] = position
+        elif kind == "race" and state == "completed":
+            for number in self.waits_of_losers(key, entry.get("value", 0)):
+                for fork, _ in forks_above(self._wait_keys.pop(number)):
+                    del self._waits[fork][number]
+
+    def find(self, key: str) -> Entry | None:
+        """Returns the entry that counts for a call. A retry of the run forgets open waits and unhandled failures."""
+        entry = self.latest.get(key)
+        if entry is None or not entry.get("earlier"):
+            return entry
+        is_failure = entry["state"] in ("failed", "cancelled")
+        return None if entry["state"] == "waiting" or (is_failure and not self._has_dependent(entry)) else entry
+
+    def waits_of_losers(self, race: str, winner: int) -> list[int]:
+        """Returns the `drop` of a race."""
+        return [number for number, position in self._waits.get(race, {}).items() if position != str(winner)]
+
+    def _has_dependent(self, failed: Entry) -> bool:
+        """A dependent entry belongs to another call of the failure's branch, or of a branch above it."""
+        return any(
+            begun_after >= failed["number"] and other != call
+            for branch, call in _calls_above(failed["key"])
+            for begun_after, other in self._last_begun.get(branch, ())
+        )
+
+    @cached_property
+    def _last_begun(self) -> dict[str, list[tuple[int, str]]]:
+        """For each branch, the two calls below which an earlier run has begun its latest work."""
+        begun: defaultdict[str, dict[str, int]] = defaultdict(dict)
+        for entry in self._earlier:
+            for branch, call in _calls_above(entry["key"]) if entry["kind"] != "race" else ():
+                begun[branch][call] = max(begun[branch].get(call, 0), entry.get("begunAfter", 0))
+        return {branch: heapq.nlargest(2, zip(calls.values(), calls)) for branch, calls in begun.items()}
+
+
+def forks_above(key: str) -> Iterator[tuple[str, str]]:
+    """Yields the key of each fork above a call, with the position of the call's branch."""
+    segments = key.split("/")
+    return (("/".join(segments[:end]), segments[end]) for end in range(1, len(segments), 2))
+
+
+def _calls_above(key: str) -> Iterator[tuple[str, str]]:
+    """Yields the path of each branch above a call, with the segment of the call or fork in it."""
+    segments = key.split("/")
+    return (("/".join(segments[:end]), segments[end]) for end in range(0, len(segments), 2))

@@ -1,0 +1,129 @@
+"""Executes the code of a step, with its retries, and converts its recorded result to the declared type."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import inspect
+import traceback
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from .._errors import UsageError
+from .._values import json_bytes
+from .._worker.failures import TaskError, crashed, error_body, find_task_error, no_verdict
+from .._worker.signatures import is_async, result_converter
+from .branch import Branch, Fields, UnfitResultError
+from .entries import failure
+
+RETRY_DELAY_MAX = 60.0
+
+running_step: contextvars.ContextVar[tuple[object, str] | None] = contextvars.ContextVar("orc_step", default=None)
+"""The execution and the key of the step whose code is running."""
+
+
+@dataclass
+class Step:
+    """The arguments of `Flow.step`. `retry_delay` is in seconds."""
+
+    function: Callable[..., Any]
+    arguments: tuple[Any, ...]
+    has_effects: bool
+    retries: int
+    retry_delay: float
+
+
+async def run_step(branch: Branch, key: str, step: Step) -> Any:
+    """Returns the recorded result of a step, and executes the step if there is none."""
+
+    async def begin(head: Fields) -> None:
+        if step.has_effects:
+            await branch.write({**head, "state": "started"})
+        if not step.has_effects or branch.execution.journal.latest[key]["state"] == "started":
+            await branch.write({**head, **await _outcome(branch, key, step)})
+
+    if not callable(step.function):
+        await branch.refuse(f"{key} needs a function and then its arguments, not {type(step.function).__name__}")
+    try:
+        convert = result_converter(step.function)
+    except TypeError as error:
+        await branch.refuse(f"the return type of {key}: {error}")
+    entry = await branch.replay(key, "step", await branch.digest(key, step.arguments), begin)
+    try:
+        return convert(entry.get("value"))
+    except (ValueError, TypeError, RecursionError) as error:
+        branch.execution.fail(UnfitResultError(key, f"has a result that does not fit its return type ({error})"))
+        await branch.halt()
+
+
+async def _outcome(branch: Branch, key: str, step: Step) -> Fields:
+    host, attempt = branch.execution.host, 0
+    while True:
+        try:
+            value = await _call(branch, key, step)
+            break
+        except Exception as raised:
+            error = _failure(branch, key, raised)
+        if any(no_verdict(error).values()) and not step.has_effects:
+            branch.execution.fail(error)
+        await branch.raise_if_stopped()
+        if attempt >= step.retries or not error.retryable:
+            return failure(error.code, error_body(error)["message"])
+        backoff = min(step.retry_delay * 2.0 ** min(attempt, 30), max(RETRY_DELAY_MAX, step.retry_delay))
+        await host.back_off(backoff if error.retry_after_ms is None else error.retry_after_ms / 1000)
+        await branch.raise_if_stopped()
+        attempt += 1
+    try:
+        return {"state": "completed", "value": json_bytes(value, host.encoder)}
+    except UsageError as error:
+        return failure("INVALID_OUTPUT", f"the result of the step: {error.detail}")
+
+
+async def _call(branch: Branch, key: str, step: Step) -> Any:
+    token = running_step.set((branch.execution, key))
+    try:
+        value = step.function(*step.arguments) if is_async(step.function) else await _in_thread(branch, step)
+        return await value if inspect.isawaitable(value) else value
+    finally:
+        running_step.reset(token)
+
+
+async def _in_thread(branch: Branch, step: Step) -> Any:
+    def call() -> tuple[Any, BaseException | None]:
+        try:
+            return step.function(*step.arguments), None
+        except BaseException as error:
+            return None, error
+
+    def ended(_: object) -> None:
+        execution.blocking_steps.discard(running)
+        execution.thread_permits.release()
+
+    execution = branch.execution
+    await execution.thread_permits.acquire()
+    running = execution.host.threads.run(call)
+    execution.blocking_steps.add(running)
+    running.add_done_callback(ended)
+    try:
+        value, error = await asyncio.shield(running)
+    except asyncio.CancelledError:
+        running.add_done_callback(lambda _: _close(running.result()[0]))
+        raise
+    if error:
+        raise error
+    return value
+
+
+def _close(value: Any) -> None:
+    """A `lambda` of a stopped step may have returned a coroutine, which would warn that it was never awaited."""
+    if inspect.iscoroutine(value):
+        value.close()
+
+
+def _failure(branch: Branch, key: str, raised: Exception) -> TaskError:
+    """The journal keeps only a code and a message, so the traceback goes to the task's log."""
+    is_plain = isinstance(raised, TaskError) and raised.__cause__ is None
+    trace = str(raised) if is_plain else "".join(traceback.format_exception(type(raised), raised, raised.__traceback__))
+    branch.execution.host.context.log(f"an attempt of {key} failed: {trace}", stream="stderr")
+    return find_task_error(raised) or crashed(raised)

@@ -1,0 +1,110 @@
+"""Finds code that is not deterministic, by starting the function again after each entry.
+
+The execution that has written the entry goes on meanwhile. Interrupting it would repeat the steps in flight, and a
+test could no longer count its effects.
+"""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from .._functions.branch import DivergedError, UnfitResultError
+from .._functions.execution import Ending
+from .._functions.replay import Replay, TracingHost, reachable_keys
+from .._values import Encoder, json_bytes
+from .._worker.context import Context
+from .._worker.failures import find_task_error
+from .._worker.handlers import Task
+from .memory import MemoryJournal
+
+# The cost of a replay for each entry is quadratic. After this many replayed calls, the journal has to double first.
+REPLAYED_CALLS_MAX = 5000
+PATIENCE = 1.0
+ADVICE = "Read clocks, random numbers and other systems in steps, and let branches share no variables"
+
+
+class NondeterminismError(AssertionError):
+    """Two executions of a function have differed, although they got the same results."""
+
+    def __init__(self, detail: str) -> None:
+        super().__init__(f"the function is not deterministic: {detail}. {ADVICE}")
+
+
+class Auditor:
+    """Compares all executions of one version of a function."""
+
+    def __init__(self, function: Task[..., Any], payload: Any, journal: MemoryJournal, encoder: Encoder) -> None:
+        self._function = function
+        self._payload = payload
+        self._journal = journal
+        self._encoder = encoder
+        # The entries up to this number come from other code, which this version may leave out.
+        self._inherited = self._checked = journal.length
+        self._replayed_call_count = 0
+        self._sequences: dict[str, list[str]] = {}
+        self._discarded = self._count_discarded()
+
+    async def check_new_entries(self) -> None:
+        """Replays the journal up to each entry that is new."""
+        discarded, entry_count = self._count_discarded(), len(self._journal.entries)
+        while (checked_count := max(self._checked - discarded, 0)) < entry_count:
+            is_thorough = self._replayed_call_count < REPLAYED_CALLS_MAX
+            if not is_thorough and entry_count < 2 * checked_count:
+                return
+            count = checked_count + 1 if is_thorough else entry_count
+            await self._replay(count)
+            self._checked = discarded + count
+
+    async def check_ending(self, ending: Ending) -> None:
+        """A replay of the whole journal has to end in the same way."""
+        again = await self._replay(len(self._journal.entries))
+        if (first := self._describe(ending)) != (second := self._describe(again)):
+            last = self._journal.entries[-1]["key"] if self._journal.entries else "its start"
+            raise NondeterminismError(f"after {last}, one execution {first}, and another one {second}")
+
+    def _describe(self, ending: Ending | None) -> str:
+        if ending is None:
+            return "made a further call"
+        if ending.error:
+            return f"raised {getattr(find_task_error(ending.error), 'code', type(ending.error).__name__)}"
+        return f"returned {json.dumps(json.loads(json_bytes(ending.value, self._encoder)), sort_keys=True)}"
+
+    async def _replay(self, count: int) -> Ending | None:
+        entries = self._journal.entries[:count]
+        expected = reachable_keys(entries, self._inherited)
+        replay = Replay(Context({"action": self._function.name}), self._encoder, entries, expected, PATIENCE)
+        ending = await replay.replay(self._function, self._payload)
+        self._replayed_call_count += len(replay.reached)
+        if ending and isinstance(ending.error, DivergedError):
+            self.check_divergence(ending.error)
+            # The real execution pauses at the same entry.
+            return ending
+        self.compare_order(replay)
+        if replay.unreached:
+            raise NondeterminismError(f"one execution made the call {replay.unreached}, and another one did not")
+        return ending
+
+    def check_divergence(self, error: DivergedError) -> None:
+        """Raises unless the entry comes from an earlier version of the code, or has a result of a wrong type."""
+        if isinstance(error, UnfitResultError):
+            return
+        if any(each["key"] == error.key and each["number"] <= self._inherited for each in self._journal.entries):
+            return
+        raise NondeterminismError(f"{error.key} {error.reason}")
+
+    def compare_order(self, host: TracingHost) -> None:
+        """Each branch has to make its calls in the order of all earlier executions."""
+        if self._discarded != (discarded := self._count_discarded()):
+            # The function has restarted, and the host still has the calls before that.
+            self._discarded, self._sequences, self._replayed_call_count = discarded, {}, 0
+            return
+        for branch, sequence in host.sequences.items():
+            known = self._sequences.get(branch, [])
+            for earlier, later in zip(known, sequence):
+                if earlier != later:
+                    raise NondeterminismError(f"one execution called {earlier} where another one called {later}")
+            self._sequences[branch] = list(sequence) if len(sequence) > len(known) else known
+
+    def _count_discarded(self) -> int:
+        return self._journal.length - len(self._journal.entries)

@@ -1,0 +1,154 @@
+"""The call channel over which a worker's durable functions reach their journals.
+
+All functions share one WebSocket, which opens at the first call. A call on it needs a fraction of the processor time
+of an HTTP request. Each call is safe to repeat, so the channel repeats it on one node after another until it has an
+answer.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import json
+from typing import Any
+
+from websockets.asyncio.client import ClientConnection
+from websockets.exceptions import ConnectionClosed
+
+from .._core.nodes import PAUSE_MAX, Nodes
+from .._errors import OrcError, from_response
+from .link import broken, open_socket
+
+ANSWER_TIMEOUT = 5.0
+
+Answer = tuple[dict[str, Any], bytes]
+"""The first line of a response, and its body."""
+
+
+class Channel:
+    """Calls the node of the worker's session, or the next one that answers."""
+
+    def __init__(self, nodes: Nodes) -> None:
+        self._nodes = nodes
+        self._position = 0
+        self._line: _Line | None = None
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    def move_to(self, position: int) -> None:
+        """Follows a new session. The calls in flight are repeated there."""
+        self._position = position
+        if self._line and self._line.position != position:
+            self._line.abort()
+
+    async def post(self, target: str, body: bytes, wait: float = 0) -> Any:
+        """Returns the JSON of the answer. Raises an `OrcError` that no repetition can help."""
+        failure_count = 0
+        while True:
+            line, pause = self._open_line(), None
+            try:
+                head, content = await line.call(target, body, ANSWER_TIMEOUT + wait)
+                if 200 <= head["status"] < 300:
+                    return json.loads(content)
+                error = self._nodes.explain(self._nodes[line.position], from_response(head["status"], content))
+                error.retryable |= error.status == 401 and self._nodes.renew_token(line.token)
+            except OrcError as failure:
+                error = failure
+            if not error.retryable:
+                raise error
+            if error.status == 429:
+                pause = PAUSE_MAX
+            else:
+                await self._leave(line)
+            failure_count += 1
+            await asyncio.sleep(pause or self._nodes.pause(failure_count))
+
+    async def close(self) -> None:
+        """Closes the socket."""
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+
+    def _open_line(self) -> _Line:
+        if self._line is None or self._line.failure:
+            self._line = _Line(self._nodes, self._position)
+            self._tasks.add(self._line.task)
+            self._line.task.add_done_callback(self._tasks.discard)
+        return self._line
+
+    async def _leave(self, line: _Line) -> None:
+        """Of the calls that fail together, only the first chooses the next node."""
+        line.abort()
+        if line is self._line and line.position == self._position:
+            self._line, self._position = None, (line.position + 1) % len(self._nodes)
+            if (name := self._nodes[line.position].name).may_be_shared:
+                await asyncio.to_thread(name.leave, line.address)
+
+
+class _Line:
+    """One socket, from its opening until its `failure`."""
+
+    def __init__(self, nodes: Nodes, position: int) -> None:
+        self.position = position
+        self.token = nodes.token
+        self.address = nodes[position].name.chosen
+        self.failure: OrcError | None = None
+        self._loop = asyncio.get_running_loop()
+        self._socket: ClientConnection | None = None
+        self._settled = asyncio.Event()
+        self._ids = itertools.count(1)
+        self._answers: dict[int, asyncio.Future[Answer | None]] = {}
+        self._cancels: set[asyncio.Task[None]] = set()
+        self.task = self._loop.create_task(self._receive(nodes))
+
+    async def call(self, target: str, body: bytes, timeout: float) -> Answer:
+        await self._settled.wait()
+        if self.failure:
+            raise self.failure
+        number = next(self._ids)
+        answer = self._answers[number] = self._loop.create_future()
+        timer = self._loop.call_later(timeout, self.abort)
+        try:
+            await self._send(b'{"id":%d,"method":"POST","target":"%b"}\n%b' % (number, target.encode(), body))
+            return await answer or self._raise_failure()
+        finally:
+            timer.cancel()
+            if self._answers.pop(number, None) and not self.failure:
+                self._cancels.add(cancel := self._loop.create_task(self._send(f'{{"cancel":{number}}}')))
+                cancel.add_done_callback(self._cancels.discard)
+
+    def _raise_failure(self) -> Answer:
+        raise self.failure or AssertionError("a call without an answer has a failure")
+
+    async def _send(self, frame: bytes | str) -> None:
+        assert self._socket, "a line that has not failed is open"
+        # `_receive` reports the end of the connection.
+        with contextlib.suppress(ConnectionClosed):
+            await self._socket.send(frame)
+
+    def abort(self) -> None:
+        """Fails all calls."""
+        self.failure = self.failure or broken("the call channel broke")
+        self.task.cancel()
+        self._settled.set()
+        if self._socket:
+            self._socket.transport.abort()
+        while self._answers:
+            if not (answer := self._answers.popitem()[1]).done():
+                answer.set_result(None)
+
+    async def _receive(self, nodes: Nodes) -> None:
+        try:
+            self._socket = await open_socket(nodes, nodes[self.position], "/api/v1/calls")
+            self._settled.set()
+            while True:
+                first_line, _, content = (await self._socket.recv(decode=False)).partition(b"\n")
+                head = json.loads(first_line)
+                if (answer := self._answers.pop(head["id"], None)) and not answer.done():
+                    answer.set_result((head, content))
+        except OrcError as error:
+            self.failure = error
+        except (ConnectionClosed, ValueError, KeyError, TypeError):
+            pass
+        finally:
+            self.abort()
