@@ -81,6 +81,11 @@ class RealNode:
         self.__exit__()
         self.__enter__()
 
+    def create_token(self, name, role):
+        """Returns the secret of a new token. This needs `access`."""
+        with OrchestratorSync(**self.settings) as admin:
+            return admin.request("POST", "/access/tokens", {"name": name, "roles": [role]})["token"]
+
     def _await_leader(self):
         with OrchestratorSync(f"127.0.0.1:{self._port}", timeout=PATIENCE) as plain:
             if not self._access:

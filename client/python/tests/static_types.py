@@ -2,9 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
+
 from typing_extensions import assert_type
 
-from orc import Async, Context, Orchestrator, OrchestratorSync, RunHandle, Sync, Worker, task
+from orc import (
+    Async,
+    Context,
+    Flow,
+    Orchestrator,
+    OrchestratorSync,
+    RunHandle,
+    Signal,
+    Sync,
+    Winner,
+    Worker,
+    function,
+    task,
+)
 from orc.views import Event, RunView, Snapshot, StateChange, StateEntry
 
 
@@ -41,3 +56,28 @@ def handlers() -> None:
     double("2", Context())  # type: ignore[arg-type]
     Worker(tasks=[double])
     Worker(messages=[double])  # type: ignore[list-item]
+
+
+async def fetch(url: str) -> list[int]:
+    return [len(url)]
+
+
+@function("typed")
+async def typed(url: str, flow: Flow) -> int:
+    assert_type(await flow.step("fetch", fetch, url), list[int])
+    assert_type(await flow.step("double", double, 2, Context(), effects=True), int)
+    await flow.step("fetch", fetch, 7)  # type: ignore[arg-type]
+    assert_type(await flow.map("each", [url], lambda branch, item: branch.step("fetch", fetch, item)), list[list[int]])
+    both = await flow.all("both", lambda each: each.step("fetch", fetch, url), lambda each: each.signal("go"))
+    assert_type(both, tuple[list[int], Signal])
+    branches: list[Callable[[Flow], Awaitable[list[int]]]] = [lambda each: fetch(url)] * 5
+    assert_type(await flow.all("many", *branches), tuple[list[int], ...])
+    assert_type(await flow.race("race", lambda each: each.sleep("nap", 1)), Winner[None])
+    assert_type(await flow.signal("go", timeout="1d"), "Signal | None")
+    await flow.restart({})
+
+
+def functions(orc: OrchestratorSync) -> None:
+    Worker(tasks=[double, typed])
+    orc.runs.start(typed.definition)
+    assert_type(orc.runs.check_replay([typed])[0].key, "str | None")

@@ -1,0 +1,285 @@
+"""What the engine assumes about the code of a function, and what happens if each assumption is false."""
+
+import asyncio
+import contextlib
+import gc
+import itertools
+import weakref
+
+import pytest
+from test_flow import fail, nothing, start, trail
+
+from orc import StepError, TaskError
+from orc._functions import branch, execution
+from orc.testing import NondeterminismError
+
+# The code is deterministic.
+
+
+async def other_arguments(flow, count):
+    await flow.step("stamp", nothing, next(count))
+
+
+async def other_key(flow, count):
+    await flow.step("tool", nothing, key=f"id{next(count)}")
+
+
+async def other_order(flow, count):
+    for name in ("a", "b") if next(count) == 0 else ("b", "a"):
+        await flow.step(name, nothing)
+
+
+async def other_kind(flow, count):
+    await (flow.sleep("work", 1) if next(count) else flow.step("work", nothing))
+
+
+async def other_result(flow, count):
+    await flow.step("work", nothing)
+    return next(count)
+
+
+async def state_from_a_step(flow, _):
+    filled = []
+    await flow.step("fill", filled.append, 1)
+    await flow.step("use", nothing, filled)
+
+
+async def shared_between_branches(flow, _):
+    order = []
+
+    async def work(branch, turns):
+        await branch.step("work", asyncio.sleep, turns / 50)
+        order.append(turns)
+
+    await flow.map("both", [1, 0], work)
+    await flow.step("report", nothing, order)
+
+
+@pytest.mark.parametrize(
+    ("body", "named"),
+    [
+        (other_arguments, "stamp#0 was recorded with other arguments"),
+        (other_key, r"made the call tool\[id0\], and another one did not"),
+        (other_order, "called a#0 where another one called b#0"),
+        (other_kind, "work#0 was recorded as a step, and is now a sleep"),
+        (other_result, r"after work#0, one execution returned \d, and another one returned \d"),
+        (state_from_a_step, "use#0 was recorded with other arguments"),
+        (shared_between_branches, "report#0 was recorded with other arguments"),
+    ],
+)
+def test_code_that_is_not_deterministic_fails_its_first_test(body, named):
+    count = itertools.count()
+    with pytest.raises(NondeterminismError, match=named):
+        start(lambda flow: body(flow, count))
+
+
+# The keys of calls do not depend on timing, and each call is awaited to its end.
+
+
+async def gathers(flow):
+    await asyncio.gather(flow.step("a", nothing), flow.step("b", nothing, key="b"))
+
+
+async def repeats_a_key(flow):
+    for _ in range(2):
+        await flow.step("a", nothing, key="k")
+
+
+async def uses_the_outer_flow(flow):
+    await flow.all("both", lambda _: flow.step("a", nothing))
+
+
+async def keeps_an_inner_flow(flow):
+    async def leak(inner):
+        return inner
+
+    await (await flow.all("one", leak))[0].step("a", nothing)
+
+
+async def calls_inside_a_step(flow):
+    await flow.step("outer", lambda: flow.step("inner", nothing, key="i"), key="o")
+
+
+async def sets_a_time_limit(flow):
+    with contextlib.suppress(asyncio.TimeoutError):
+        await asyncio.wait_for(flow.step("slow", asyncio.sleep, 60), 0.01)
+
+
+async def leaves_a_call_behind(flow):
+    background = asyncio.ensure_future(flow.step("a", nothing))
+    await asyncio.sleep(0)
+    return background.done()
+
+
+async def returns_bytes() -> bytes:
+    raise AssertionError("the step must not run")
+
+
+@pytest.mark.parametrize(
+    ("body", "message"),
+    [
+        (gathers, r"b\[b\] began before a#0 had ended"),
+        (repeats_a_key, r"a\[k\] was used before"),
+        (uses_the_outer_flow, "a#0 began before both#0 had ended"),
+        (keeps_an_inner_flow, "one#0/0/a#0 uses the `Flow` of a branch that has ended"),
+        (calls_inside_a_step, r"inner is called inside the step outer\[o\]"),
+        (sets_a_time_limit, "the code cancelled slow#0"),
+        (leaves_a_call_behind, "the code returned before a#0 had ended"),
+        (lambda flow: flow.map("all", {"a", "b"}, nothing), "the items of all are a set"),
+        (lambda flow: flow.map("all", [1], nothing, limit=0), "`limit` of all"),
+        (lambda flow: flow.all("one", lambda inner: inner.restart()), "cannot restart"),
+        (lambda flow: flow.race("empty"), "has no branch"),
+        (lambda flow: flow.step("a", nothing, object()), "the arguments of a#0: .* object has no JSON form"),
+        (lambda flow: flow.step("a", returns_bytes), "the return type of a#0"),
+        (lambda flow: flow.step("a", 7), "a#0 needs a function"),
+        (lambda flow: flow.step(nothing, nothing), "must be text"),
+        (lambda flow: flow.step("a" * 600, nothing), "more than 512 bytes"),
+        (lambda flow: flow.call("a", [1]), "the input of a#0 must be a mapping"),
+        (lambda flow: flow.spend(float("nan")), "needs a number of US dollars"),
+    ],
+)
+def test_a_misuse_fails_the_task_and_cannot_be_caught(body, message):
+    async def catching(flow):
+        with contextlib.suppress(Exception):
+            return await body(flow)
+
+    with pytest.raises(TaskError, match=f"USAGE: .*{message}"):
+        start(catching).result()
+
+
+def test_calls_with_keys_may_overlap_and_wait_together():
+    async def tool(flow, id):
+        await flow.step("look", nothing, key=id)
+        return (await flow.signal("go", key=id)).data
+
+    run = start(lambda flow: asyncio.gather(tool(flow, "a"), tool(flow, "b")))
+    assert trail(run)[2:] == ["go[a] waiting", "go[b] waiting"]
+    run.signal("go", 1)
+    run.signal("go", 2)
+    assert run.result() == [1, 2]
+
+
+# A step returns its declared type.
+
+
+def test_a_result_of_another_type_pauses_the_run_and_stays_recorded():
+    def wrong() -> int:
+        return "seven"
+
+    run = start(lambda flow: flow.step("count", wrong))
+    assert (run.status, trail(run)) == ("paused", ["count#0 completed"])
+    with pytest.raises(TaskError, match="count#0 has a result that does not fit its return type"):
+        run.result()
+
+
+# The code lets a cancellation of asyncio pass.
+
+
+async def catches_everything(flow, done):
+    try:
+        await flow.signal("go")
+    except BaseException:
+        await flow.step("undo", done.append, "undo")
+
+
+async def returns_from_the_handler(flow, done):
+    with contextlib.suppress(BaseException):
+        await flow.signal("go")
+
+
+async def cleans_up(flow, done):
+    try:
+        await flow.signal("go")
+    finally:
+        await flow.step("close", nothing)
+
+
+async def collects_errors(flow, done):
+    await asyncio.gather(flow.signal("go", key="a"), return_exceptions=True)
+
+
+async def waits_in_a_shield(flow, done):
+    await asyncio.shield(flow.signal("go"))
+
+
+@pytest.mark.parametrize(
+    "body", [catches_everything, returns_from_the_handler, cleans_up, collects_errors, waits_in_a_shield]
+)
+def test_no_code_can_turn_a_wait_into_a_step_or_a_result(body):
+    done = []
+    run = start(lambda flow: body(flow, done))
+    assert (run.status, [entry.state for entry in run.entries]) == ("waiting", ["waiting"])
+    run.signal("go")
+    assert (run.status, done) == ("completed", [])
+
+
+def test_a_loop_that_catches_each_cancellation_blocks_nothing(monkeypatch, caplog):
+    monkeypatch.setattr(branch, "STOPPED_CALLS_MAX", 5)
+    monkeypatch.setattr(execution, "UNWINDING_MAX", 0.01)
+
+    async def stubborn(flow):
+        while "stays in memory" not in caplog.text:
+            with contextlib.suppress(asyncio.CancelledError):
+                return await flow.signal("go")
+
+    assert start(stubborn).status == "waiting"
+    assert "catches `asyncio.CancelledError` in a loop" in caplog.text
+
+
+def test_a_loser_that_swallows_its_cancellation_records_nothing():
+    async def swallow():
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.Event().wait()
+
+    async def body(flow):
+        await flow.race("race", lambda loser: loser.step("late", swallow), lambda winner: winner.step("quick", nothing))
+        await flow.step("next", asyncio.sleep, 0.01)
+
+    assert trail(start(body)) == ["race#0/1/quick#0 completed", "race#0 completed", "next#0 completed"]
+
+
+def test_a_parked_function_keeps_no_memory():
+    class Large:
+        pass
+
+    held = []
+
+    async def body(flow):
+        held.append(weakref.ref(large := Large()))
+        await flow.all("both", lambda inner: inner.signal("go"), lambda inner: inner.sleep("nap", "1d"))
+        return large
+
+    run = start(body)
+    gc.collect()
+    assert (run.status, {each() for each in held}) == ("waiting", {None})
+
+
+# All waiting goes through the flow.
+
+
+def test_a_branch_that_awaits_something_unrecorded_keeps_the_function_from_parking():
+    async def dawdle(flow):
+        await asyncio.sleep(0.01)
+        await flow.step("late", nothing)
+
+    run = start(lambda flow: flow.all("both", lambda inner: inner.signal("go"), dawdle))
+    assert trail(run) == ["both#0/0/go#0 waiting", "both#0/1/late#0 completed"]
+
+
+def test_a_loser_that_awaits_something_unrecorded_does_not_delay_its_race():
+    run = start(lambda flow: flow.race("race", lambda _: asyncio.Event().wait(), lambda inner: inner.step("a", int)))
+    assert run.result() == {"position": 1, "value": 0}
+
+
+# Errors reach the top as they were raised.
+
+
+def test_a_wrapped_failure_still_ends_the_task_with_its_code():
+    async def wraps(flow):
+        try:
+            await flow.step("work", fail, retries=0)
+        except StepError as error:
+            raise RuntimeError("the tool failed") from error
+
+    with pytest.raises(StepError, match="BROKEN: work#0"):
+        start(wraps).result()
