@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use futures::future::BoxFuture;
 pub use orc_domain::Leadership;
 use orc_domain::{
-    ChildStart, ClusterConfig, Component, ComponentId, Definition, DefinitionId, DeleteEnded, Effect, Event,
+    ChildStart, ClusterConfig, Command, Component, ComponentId, Definition, DefinitionId, Effect, Event,
     EventPage, Failure, ForEachItems, KeyRecord, Labels, NodeId, Outcome, Proposal, QueuedMessage, Recorded,
     RetentionCursor, RetentionLimits, Rules, Run, RunId, Schedule, ScheduleId, ScheduleSpec, Snapshot, State,
     StateKey, StepIx, Task, TaskId, Text, Timestamp, Unavailable, Unreadable, Workflow, WorkflowName,
@@ -180,7 +180,7 @@ pub trait UpkeepSource: ReplicatedState {
     ) -> Read<'_, (Vec<TaskId>, RetentionCursor<TaskId>)>;
     fn is_dead_letter(&self, task: &TaskId) -> bool;
     /// The commands that delete ended runs with their children and items, in order.
-    fn deletion<'a>(&'a self, runs: &'a [RunId]) -> Read<'a, Vec<DeleteEnded>>;
+    fn deletion<'a>(&'a self, runs: &'a [RunId]) -> Read<'a, Vec<Command>>;
     fn snapshots(&self) -> Vec<Arc<Snapshot>>;
 }
 

@@ -351,6 +351,7 @@ pub enum Event {
     Budget(Box<crate::BudgetEvent>),
     Attempt(Box<crate::AttemptEvent>),
     Signal(Box<crate::SignalEvent>),
+    Journal(Box<crate::JournalEvent>),
 }
 
 /// The properties of an event that its readers need.
@@ -419,6 +420,7 @@ impl Event {
             Event::Scheduling(event) => Description { run: event.run(), bytes: 256 },
             Event::Signal(event) => of_run(&event.run(), event.bytes()),
             Event::Attempt(event) => Description { run: event.run(), bytes: 0 },
+            Event::Journal(event) => Description { run: event.run(), bytes: event.bytes() },
             Event::Budget(event) => Description { run: event.run(), bytes: 256 },
             Event::Health(HealthEvent::Raised { concerned, .. }) => {
                 Description { run: concerned.run, bytes: 0 }
@@ -510,6 +512,7 @@ impl Event {
             Event::Flow { run, event } => event.wakes_run().then_some(*run),
             Event::Attempt(event) if matches!(**event, crate::AttemptEvent::Returned { .. }) => event.run(),
             Event::Question(event) => event.change.ends_wait().then_some(event.run),
+            Event::Journal(event) => event.wakes_run(),
             _ => None,
         }
     }

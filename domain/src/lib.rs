@@ -104,6 +104,10 @@ pub use crate::model::ids::{
     RunId, SessionId, StateKey, StepIx, TaskId, Text, Timestamp, Token,
 };
 pub use crate::model::job::{JobEvent, JobRecord, JobStep, JobTurn, StepFiles, TaskJob};
+pub use crate::model::journal::{
+    Awaited, Calls, EntryKey, EntryKind, EntryName, EntryState, JournalChange, JournalCommand, JournalEntry,
+    JournalEvent, JournalSpan, JournalUsers, NewEntry, OpenWait, Stopping, TaskJournal, WriteJournal,
+};
 pub use crate::model::key::{
     ChangeOrigin, KeyChange, KeyRecord, KeyWrite, Transaction, VersionGap, VersionRecord,
 };

@@ -4,7 +4,8 @@
 use alloc::{boxed::Box, vec, vec::Vec};
 
 use crate::{
-    CreateRun, Interruption, JobEvent, RuleChange, SchedulingEvent, SessionEnd, Signal, SignalEvent, Task,
+    CreateRun, Interruption, JobEvent, JournalChange, JournalEvent, QuestionChange, RuleChange,
+    SchedulingEvent, SessionEnd, Signal, SignalEvent, Task,
     decide::groups::{OUTDATED, order::waiting_foreach},
     decide::job::slots::has_its_job,
     decide::lineage::DEPLOYMENT_OUTDATED,
@@ -31,12 +32,14 @@ pub(crate) enum FollowUp {
     StartSteps(RunId),
     /// A step ended: start or skip the steps that depend on it. After the last step, end the run.
     AfterStep(RunId, StepIx),
-    /// End a run that has waited for a seal.
+    /// End a run that has waited for a seal, or for the calls of a function.
     Finish(RunId),
     /// End or cancel every open step of a run.
     WindDown(RunId),
     /// A task ended: release or fail the tasks that depend on it.
     AfterTask { task: TaskId, completed: bool },
+    /// A question was answered or has expired: end the wait of a function for it.
+    AfterQuestion(RunId, StepIx, u32),
     /// Start further items of a `foreach` or the next round of a block, or end the step.
     FeedItems(RunId, StepIx),
     /// Start further items of every `foreach` of a run.
@@ -109,6 +112,18 @@ pub(crate) fn react(state: &State, event: &Event) -> Vec<FollowUp> {
             JobEvent::Restarted { restart, .. } => (restart.steps.iter())
                 .flat_map(|(run, _)| [FollowUp::ContinueRun(*run), FollowUp::StartSteps(*run)])
                 .collect(),
+            _ => Vec::new(),
+        },
+        Event::Question(event) => match event.change {
+            QuestionChange::Answered { number, .. } | QuestionChange::Expired { number } => {
+                vec![FollowUp::AfterQuestion(event.run, event.step, number)]
+            }
+            _ => Vec::new(),
+        },
+        Event::Journal(event) => match **event {
+            JournalEvent::Changed { task: TaskId::Step(run, _), change: JournalChange::WaitEnded { .. } } => {
+                vec![FollowUp::Finish(run)]
+            }
             _ => Vec::new(),
         },
         Event::RunPaused { run } => vec![FollowUp::PauseChildren(*run, true)],

@@ -94,6 +94,11 @@ pub const ALL: &[BuiltIn] = &[
     BuiltIn { name: PLAN, arguments: &[("tasks", Kind::Any), ("label", Kind::Text)], required_count: 2 },
 ];
 
+/// Whether a handler of the user's own worker executes this action.
+pub fn is_of_user(action: &str) -> bool {
+    !matches!(action, "run" | "agent") && BuiltIn::named(action).is_none()
+}
+
 impl BuiltIn {
     pub fn named(name: &str) -> Option<&'static BuiltIn> {
         ALL.iter().find(|action| action.name == name)

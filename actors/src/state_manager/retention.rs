@@ -81,7 +81,12 @@ async fn round(
         }
     }
     for tasks in tasks.chunks(BATCH_MAX) {
-        if !delete(proposer, DeleteEnded { tasks: tasks.to_vec(), ..DeleteEnded::default() }).await {
+        if !delete(
+            proposer,
+            Command::DeleteEnded(DeleteEnded { tasks: tasks.to_vec(), ..DeleteEnded::default() }),
+        )
+        .await
+        {
             return Ok(Round::Interrupted);
         }
     }
@@ -89,8 +94,8 @@ async fn round(
 }
 
 /// Returns whether the proposal succeeded.
-async fn delete(proposer: &ProposerHandle, command: DeleteEnded) -> bool {
-    let proposed = proposer.propose(Command::DeleteEnded(command)).await;
+async fn delete(proposer: &ProposerHandle, command: Command) -> bool {
+    let proposed = proposer.propose(command).await;
     if let Err(error) = &proposed {
         debug!(%error, "runs and tasks whose retention time is over will be deleted later");
     }

@@ -439,6 +439,7 @@ pub enum Command {
     EndOutage {
         length: Duration,
     },
+    Journal(Box<crate::JournalCommand>),
 }
 
 const SCHEDULING: Feature = Feature { rules_min: Rules::V3, name: "a rate limit or fairness key" };
@@ -465,6 +466,7 @@ impl Command {
                 unaudited().since(Rules::V7, "this report")
             }
             Command::EndOutage { .. } => unaudited().since(Rules::V7, "the end of an outage"),
+            Command::Journal(_) => unaudited().since(Rules::V7, "a durable function"),
             Command::OpenSession(_) => unaudited().since(Rules::V7, "this session"),
             Command::PlayStep { run, .. } => {
                 Operation::PlayStep.on_run(*run).since(Rules::V3, "a manual step")

@@ -174,6 +174,10 @@ pub enum Rejection {
     DigestMissing,
     #[error("the digest is not that of the waiting request, so the decision was made on something else")]
     DigestMismatch,
+    #[error(
+        "the journal has no room for `{key}`: it may have 100,000 entries and 64 MiB. Use `restart`, or smaller results"
+    )]
+    JournalFull { key: Text },
 }
 
 /// The status change that the caller requested for a run.

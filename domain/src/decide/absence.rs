@@ -39,8 +39,8 @@ use core::time::Duration;
 
 use crate::{
     Absence, AttemptEvent, Component, ComponentId, Event, Failure, FormerProcess, HeldAttempt, Interruption,
-    Parent, Reassign, Rejection, Role, RuleChange, Run, RunId, SchedulingEvent, State, StepIx, Task,
-    Timestamp, Work, Workspace,
+    Parent, Reassign, Rejection, RuleChange, Run, RunId, SchedulingEvent, State, StepIx, Task, Timestamp,
+    Work, Workspace,
     decide::{Decided, assign, job, no_verdict, run::live, task},
     model::component::DISK_LABEL,
     state::indexes::Due,
@@ -166,15 +166,8 @@ pub(super) fn postpone_run(state: &State, id: RunId, step: Option<StepIx>) -> Op
     }
     let is_inside = |inner: &Run| match (step, inner.parent.as_deref()) {
         (None, _) => inner.id == id,
-        (
-            Some(step),
-            Some(Parent {
-                run,
-                role: Role::Item { step: own, .. } | Role::Step(own) | Role::Round { step: own, .. },
-                ..
-            }),
-        ) => (*run, *own) == (id, step),
-        (Some(_), _) => false,
+        (Some(_), Some(Parent { run, role, .. })) => (*run, role.step()) == (id, step),
+        (Some(_), None) => false,
     };
     let is_cut_off =
         |worker: &&ComponentId| state.components.get(worker).is_some_and(|row| row.live_session().is_none());

@@ -238,16 +238,15 @@ impl<'a> StepContext<'a> {
     /// start in the same log entry.
     fn is_repeated(&self) -> bool {
         let mut parents = self.runs().filter_map(|run| run.parent.as_ref());
-        parents.any(|parent| matches!(parent.role, Role::Item { .. } | Role::Round { index: 1.., .. }))
+        parents.any(|parent| {
+            parent.role.is_item_or_call() || matches!(parent.role, Role::Round { index: 1.., .. })
+        })
     }
 
     /// Whether the cache must be bypassed, because the run, this step or an enclosing step is being
     /// re-executed.
     fn ignores_cache(&self) -> bool {
-        let around = |run: &Run| match run.parent.as_ref()?.role {
-            Role::Item { step, .. } | Role::Round { step, .. } | Role::Step(step) => Some(step),
-            Role::Handler(_) => None,
-        };
+        let around = |run: &Run| run.parent.as_ref()?.role.step();
         let places = core::iter::once(Some(self.place)).chain(self.runs().map(around));
         let is_anew = |(run, place): (&Run, Option<StepIx>)| {
             let step = place.map(|place| &run.steps[usize::from(place)]);

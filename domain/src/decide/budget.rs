@@ -5,7 +5,7 @@ use alloc::{vec, vec::Vec};
 
 use crate::{
     AskQuestion, Balance, BudgetCommand, BudgetEvent, BudgetTerms, CarriedBalance, Event, Meter, MicroUsd,
-    OpenQuestion, QuestionChange, Rejection, Role, Run, RunId, State, StateKey, StepIx, TaskId, Token,
+    OpenQuestion, QuestionChange, Rejection, Run, RunId, State, StateKey, StepIx, TaskId, Token,
     decide::{Decided, key::compared},
 };
 
@@ -79,11 +79,7 @@ fn carry_over(state: &State, key: &StateKey, carried: CarriedBalance) -> Result<
 fn runs_around(state: &State, task: TaskId) -> Vec<(RunId, Option<StepIx>)> {
     let outer = |(run, _): &(RunId, Option<StepIx>)| {
         let parent = state.runs.get(run)?.parent.as_ref()?;
-        let step = match parent.role {
-            Role::Step(step) | Role::Item { step, .. } | Role::Round { step, .. } => Some(step),
-            Role::Handler(_) => None,
-        };
-        Some((parent.run, step))
+        Some((parent.run, parent.role.step()))
     };
     core::iter::successors(task.step().map(|(run, step)| (run, Some(step))), outer).collect()
 }

@@ -145,6 +145,9 @@ fn acting_component<'a>(state: &'a State, command: &'a Command) -> Option<&'a Co
         | Command::ExtendAttempt { task, token, .. }
         | Command::FailTaskWithOutput { task, token, .. } => assignee(task, token),
         Command::EndAttempt(end) => assignee(&end.task, &end.token),
+        Command::Journal(command) if let crate::JournalCommand::Write(write) = &**command => {
+            assignee(&write.task, &write.token)
+        }
         Command::AskQuestion(ask) => assignee(&ask.task, &ask.token),
         Command::Message(
             MessageCommand::Acknowledge { message, .. } | MessageCommand::Return { message, .. },

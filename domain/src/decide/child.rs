@@ -98,12 +98,9 @@ pub(super) fn pause_all(state: &State, id: RunId, pause: bool) -> Vec<Event> {
 
 /// Cancels the child runs of a step, with the usual grace period.
 pub(super) fn cancel_all(state: &State, id: RunId, step: StepIx, reason: &Text) -> Vec<Event> {
-    let of_step = |role| match role {
-        Role::Item { step: of, .. } | Role::Round { step: of, .. } | Role::Step(of) => of == step,
-        Role::Handler(_) => false,
-    };
     let children = state.indexes.children(&id).filter_map(|child| state.runs.get(&child));
-    let own = children.filter(|child| child.parent.as_ref().is_some_and(|parent| of_step(parent.role)));
+    let own =
+        children.filter(|child| child.parent.as_ref().is_some_and(|parent| parent.role.step() == Some(step)));
     own.flat_map(|child| run::cancel(state, child.id, reason).unwrap_or_default()).collect()
 }
 
@@ -300,6 +297,7 @@ pub(super) fn after(state: &State, parent: &Parent, child: &StepOutcome, gated: 
         }
         Role::Round { step, .. } => StartedBlock::at(StepContext::new(state, run, step))
             .map_or_else(Vec::new, |block| block.after_child(child, gated)),
+        Role::Call { step, index } => Vec::from_iter(super::journal::after_call(run, step, index, child)),
         Role::Handler(job) => vec![Event::HandlerEnded { run: run.id, job, outcome: child.clone() }],
     }
 }

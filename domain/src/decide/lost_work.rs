@@ -10,9 +10,9 @@ pub(crate) fn is_possible(state: &State) -> bool {
     let mut steps = state.definitions.iter().flat_map(|(_, definition)| definition.all_steps());
     // The definition of a pinned call may not be in memory.
     state.has(RuleChange::RestoresPauseRepeats)
-        && steps.any(|step| {
+        && (steps.any(|step| {
             step.has_effects() || matches!(step.kind, StepKind::Workflow { version: Some(_), .. })
-        })
+        }) || state.tasks.iter().any(|(task, _)| state.journal_of(*task).is_some()))
 }
 
 /// Follows a restore.
@@ -43,13 +43,16 @@ fn would_repeat(state: &State, run: &Run, lost: LostWork) -> bool {
     });
     is_inside
         || steps_of(state, run).iter().zip(&run.steps).any(|(def, step)| {
+            // Only the code of a function knows whether its next step has effects.
             step.status == StepStatus::Running
-                && (def.options.has_effects || (lost == LostWork::CaughtUp && def.is_costly()))
+                && (def.options.has_effects
+                    || step.journal.is_some()
+                    || (lost == LostWork::CaughtUp && def.is_costly()))
         })
 }
 
 /// A run that is stopping cannot pause, so only its cleanup does.
-fn pause_with_ancestors<'a>(state: &'a State, runs: impl Iterator<Item = &'a Run>) -> Vec<Event> {
+pub(super) fn pause_with_ancestors<'a>(state: &'a State, runs: impl Iterator<Item = &'a Run>) -> Vec<Event> {
     let all = runs.flat_map(|run| state.with_ancestors(run).take_while(|around| around.may_pause()));
     let ids: BTreeSet<RunId> = all.map(|run| run.id).collect();
     ids.into_iter().map(|run| Event::RunPaused { run }).collect()

@@ -21,7 +21,7 @@ use crate::{
     CreateRun, Earlier, Event, Failure, Group, Json, Limited, Mailbox, OnConflict, Rejection, Repeat, Role,
     RuleChange, Run, RunId, RunStatus, Signal, SignalEvent, State, Step, StepIx, StepOutcome, StepStatus,
     Text, Work,
-    decide::{Decided, begin::StepContext, lost_work, rivals, run, step},
+    decide::{Decided, begin::StepContext, journal, lost_work, rivals, run, step},
     model::{child::child_id, run::Conclusion},
 };
 
@@ -62,8 +62,10 @@ pub(crate) fn deliver(state: &State, id: RunId) -> Vec<Event> {
         let failed = StepOutcome::Failed(Failure::new("SIGNAL_FORGOTTEN", message));
         return vec![StepContext::new(state, run, step).ended(failed)];
     }
+    let ended = journal::take_signal(run, step, &name, &data)
+        .map_or_else(|| step::complete(state, run, step, data), |event| vec![event]);
     let taken = SignalEvent::Taken { owner: id, name, run: run.id, step };
-    [vec![taken.into()], step::complete(state, run, step, data)].concat()
+    [vec![taken.into()], ended].concat()
 }
 
 /// Postpones the `timeout` of a wait whose signal has arrived, but must wait for a rival in a paused run.
@@ -88,9 +90,12 @@ pub(super) fn first_waiting<'a>(
     name: &Text,
     is_able: &dyn Fn(StepContext<'a>) -> bool,
 ) -> Option<(&'a Run, StepIx)> {
-    let awaits = |step: &Step| {
-        step.status == StepStatus::Waiting
-            && matches!(step.work.as_deref(), Some(Work::Signal(wanted)) if wanted == name)
+    let awaits = |step: &Step| match &step.journal {
+        Some(journal) => journal.awaits_signal(name),
+        None => {
+            step.status == StepStatus::Waiting
+                && matches!(step.work.as_deref(), Some(Work::Signal(wanted)) if wanted == name)
+        }
     };
     let mut own = (0..).zip(&run.steps).filter(|(_, step)| awaits(step)).map(|(place, _)| (run, place));
     own.find(|(run, place)| is_able(StepContext::new(state, run, *place))).or_else(|| {

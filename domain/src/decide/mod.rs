@@ -29,6 +29,7 @@ pub mod idle;
 pub(crate) mod job;
 pub mod join;
 mod join_items;
+mod journal;
 pub mod key;
 pub mod legacy;
 pub(crate) mod lineage;
@@ -101,6 +102,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         }
         Command::DecideShown(decision) => signal::decide_shown(state, decision),
         Command::AskQuestion(ask) => question::ask(state, ask),
+        Command::Journal(command) => journal::decide(state, command),
         Command::FinishMessage { run, step, reply } => signal::finish_message(state, *run, *step, reply),
         Command::DeliverEvent { run, step, seq, event } => {
             following::deliver_event(state, *run, *step, *seq, event)
@@ -240,7 +242,14 @@ pub(crate) fn follow(state: &State, follow_up: &FollowUp) -> Vec<Event> {
         FollowUp::NextHandler(run) => handler::next(state, *run),
         FollowUp::DeliverSignals(run) => legacy::deliver_signal(state, *run),
         FollowUp::PassSignal { from, successor, signal } => mailbox::arrive(state, *from, successor, signal),
-        FollowUp::AfterTask { task, completed } => task::after(state, *task, *completed),
+        FollowUp::AfterTask { task, completed } => {
+            let mut events = task::after(state, *task, *completed);
+            events.extend(journal::after_task(state, *task));
+            events
+        }
+        FollowUp::AfterQuestion(run, step, number) => {
+            Vec::from_iter(journal::after_question(state, *run, *step, *number))
+        }
         FollowUp::LoseAttempts { component, held, cause } => {
             absence::lose_all(state, component, held, *cause)
         }

@@ -48,6 +48,7 @@ pub(super) fn reported(state: &State, task: &Task, report: &FailureReport) -> Op
         Wait::Time => wait_for_time(state, task, report).map(with_output),
         // The output is not kept. It would deny the merge of a later attempt that is lost.
         Wait::Wake => wait_for_wake(state, task, report),
+        Wait::Journal => None,
     }
 }
 

@@ -49,7 +49,7 @@ pub(super) fn has_run_outputs(
         Some(Role::Round { .. }) => StartedBlock::around(state, run)
             .and_then(|around| around.block.template.as_ref())
             .is_some_and(|template| !template.outputs.is_empty()),
-        Some(Role::Item { .. } | Role::Handler(_)) | None => false,
+        Some(Role::Item { .. } | Role::Call { .. } | Role::Handler(_)) | None => false,
     }
 }
 
@@ -86,7 +86,9 @@ impl Run {
         }
         let room = match self.parent.as_ref()?.role {
             Role::Item { step, .. } => parent.item_share(step),
-            Role::Step(_) | Role::Round { .. } | Role::Handler(_) => step::output_room(parent),
+            Role::Step(_) | Role::Round { .. } | Role::Call { .. } | Role::Handler(_) => {
+                step::output_room(parent)
+            }
         };
         shorten_printed(&mut [&mut output], room);
         (output.as_str().len() <= step::output_room(parent)).then_some(output)

@@ -3,8 +3,8 @@
 use alloc::{boxed::Box, vec, vec::Vec};
 
 use crate::{
-    AskQuestion, Event, Limited, OpenQuestion, QuestionChange, QuestionStatus, Questions, Rejection, Run,
-    RunId, State, StepIx, Task,
+    AskQuestion, Awaited, Event, Limited, OpenQuestion, QuestionChange, QuestionStatus, Questions, Rejection,
+    Run, RunId, State, StepIx, Task,
     decide::{Decided, budget, run::live, signal::Verdict},
 };
 
@@ -29,7 +29,10 @@ pub(super) fn ask(state: &State, ask: &AskQuestion) -> Decided {
     if number > Questions::ASKED_MAX {
         return Err(Rejection::LimitExceeded { what: Limited::Questions, limit: Questions::ASKED_MAX });
     }
-    let (own, abandoned): (Vec<_>, Vec<_>) = step.open_questions().partition(|(_, open)| open.token == token);
+    let is_wait =
+        |number| step.journal.iter().any(|journal| journal.wait_for(&Awaited::Question(number)).is_some());
+    let (own, abandoned): (Vec<_>, Vec<_>) =
+        step.open_questions().partition(|(number, open)| open.token == token || is_wait(*number));
     if own.len() >= Questions::OPEN_MAX as usize {
         return Err(Rejection::LimitExceeded { what: Limited::OpenQuestions, limit: Questions::OPEN_MAX });
     }

@@ -28,7 +28,7 @@ fn joins_items(step: StepContext<'_>) -> bool {
 fn with_steps_around<'a>(step: StepContext<'a>) -> impl Iterator<Item = StepContext<'a>> {
     core::iter::successors(Some(step), |inner| {
         let parent = inner.run.parent.as_ref().filter(|_| inner.run.block != 0)?;
-        let (Role::Item { step, .. } | Role::Round { step, .. }) = parent.role else { return None };
+        let step = parent.role.step()?;
         Some(StepContext::new(inner.state, inner.state.runs.get(&parent.run)?, step))
     })
 }

@@ -8,16 +8,16 @@ use crate::{
         Decided,
         begin::{StepContext, StepInput},
         block::StartedBlock,
-        child, handler, join, legacy, manual,
+        child, handler, join, journal, legacy, manual,
         needs::Needs,
-        partial, task,
+        partial,
         truncate::shorten_printed,
     },
     event::Event,
     model::{
         definition::{Definition, OnFalse, OnTimeout, StepDef, StepKind},
         evaluation::Evaluation,
-        ids::{Json, RunId, StateKey, StepIx, TaskId, Text},
+        ids::{Json, RunId, StateKey, StepIx, Text},
         run::{Failure, Run, RunStatus},
         step::{Decision, EvalPoint, Skip, Step, StepOutcome, StepStatus, Work},
     },
@@ -199,6 +199,9 @@ pub(super) fn finish_if_due(state: &State, id: RunId) -> Vec<Event> {
 }
 
 fn finish(state: &State, run: &Run, definition: &Definition) -> Vec<Event> {
+    if run.steps.iter().any(Step::has_live_calls) {
+        return Vec::new();
+    }
     super::job::seal::before_end(state, run, definition)
         .unwrap_or_else(|| vec![handler::finish(state, run, definition)])
 }
@@ -249,7 +252,7 @@ fn stop(context: StepContext<'_>, step: &Step, reason: &Text) -> Vec<Event> {
     let (state, run, place) = (context.state, context.run, context.place);
     let cancelled = || StepOutcome::Cancelled(reason.clone());
     match step.work.as_deref() {
-        None => task::wind_down(state, TaskId::Step(run.id, place), reason),
+        None => journal::cancel(context, reason),
         Some(Work::Child(_)) => child::cancel_all(state, run.id, place, reason),
         Some(Work::ForEach(_) | Work::Block(_)) => {
             let stopping = Event::StepStopping { run: run.id, step: place, outcome: cancelled() };
@@ -297,7 +300,9 @@ pub(super) fn due(state: &State, id: RunId, place: StepIx) -> Vec<Event> {
         }
         StepKind::ForEach { .. } | StepKind::Workflow { .. } => child::stop_at_time_limit(context),
         StepKind::Block(_) => StartedBlock::at(context).map_or_else(Vec::new, StartedBlock::due),
-        StepKind::Task { .. } => super::question::expire(state, run, place),
+        StepKind::Task { .. } => {
+            [super::question::expire(state, run, place), journal::due(state, run, place)].concat()
+        }
         StepKind::Stop(_)
         | StepKind::Condition { .. }
         | StepKind::Parallel { .. }

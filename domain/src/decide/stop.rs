@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Stops every run from the step's own run up to the target. They stop together, so none of them starts
-/// another step. A `stop` never leaves a handler or a called workflow.
+/// another step. A `stop` never leaves a handler, a call or a called workflow.
 pub(super) fn execute(
     context: StepContext<'_>,
     stop: &Stop,
@@ -33,7 +33,7 @@ pub(super) fn execute(
             Some(Role::Item { step, .. } | Role::Round { step, .. }) => {
                 (run.block != stop.block).then_some(step)
             }
-            Some(Role::Step(_) | Role::Handler(_)) | None => None,
+            Some(Role::Step(_) | Role::Call { .. } | Role::Handler(_)) | None => None,
         };
         // Only the target may evaluate its own outputs.
         let outputs = if above.is_some() { Some(output.clone()) } else { outputs.cloned() };

@@ -9,7 +9,7 @@ use crate::{
         request::{Dependency, NewTask},
     },
     decide::job::seal,
-    decide::{Decided, absence, health, job, legacy, no_verdict, scheduling, step, vars, workspace},
+    decide::{Decided, absence, health, job, journal, legacy, no_verdict, scheduling, step, vars, workspace},
     event::Event,
     model::{
         attempt::{AttemptEnd, AttemptResult, FailureReport, Interruption, NoVerdict, Unfit},
@@ -158,7 +158,9 @@ fn full_grace_end(state: &State, task: &Task) -> Timestamp {
 
 /// How long an attempt may take to stop and to report.
 pub(super) fn stop_grace(state: &State, task: &Task) -> Duration {
-    let of_step = task.id.step().and_then(|(run, place)| {
+    // A function that has cleaned up has used the step's grace already.
+    let is_unused = state.journal_of(task.id).is_none_or(|journal| journal.stopping.is_none());
+    let of_step = task.id.step().filter(|_| is_unused).and_then(|(run, place)| {
         step::steps_of(state, state.runs.get(&run)?)[usize::from(place)].options.cancel_grace
     });
     of_step.unwrap_or_default() + state.config().cancel_grace
@@ -215,6 +217,8 @@ pub(super) fn end_attempt(state: &State, end: &AttemptEnd) -> Decided {
         AttemptResult::Completed { output, vars } if vars.is_empty() => complete(state, &task, output),
         AttemptResult::Completed { output, vars } => vars::complete_task(state, &task, output, vars),
         AttemptResult::Failed(report) => fail(state, &task, report.clone()),
+        AttemptResult::Parked { seen } => journal::park(state, &task, *seen),
+        AttemptResult::Diverged(failure) => journal::diverge(state, &task, failure),
     })
 }
 
@@ -333,7 +337,7 @@ pub(super) fn cancelled(task: &Task) -> Option<Vec<Event>> {
 
 /// Ends a task that failed permanently and was not cancelled. A standalone task goes to the dead-letter list.
 pub(super) fn gave_up(state: &State, task: &Task, outcome: StepOutcome) -> Vec<Event> {
-    if let Some(events) = seal::ended(task, outcome.failure()) {
+    if let Some(events) = seal::ended(task, outcome.failure()).or_else(|| journal::cancelled(state, task)) {
         return events;
     }
     let doubted = outcome.failure().and_then(|failure| seal::after_restart(state, task, failure));

@@ -1,7 +1,7 @@
 //! Records in the top-level run that an approval was requested, granted or skipped.
 
 use crate::{
-    ApprovalBinding, GroupScope, Role, Rules, RunId, Skip, State, StepIx, StepOutcome, Work,
+    ApprovalBinding, GroupScope, Rules, RunId, Skip, State, StepIx, StepOutcome, Work,
     decide::approval::leads_to_approval,
 };
 
@@ -41,10 +41,7 @@ fn bind(state: &mut State, mut id: RunId, place: StepIx, is_passed: bool) {
     let mut approved = is_passed.then_some(place);
     while let Some(parent) = state.runs.get(&id).and_then(|run| run.parent.as_ref()) {
         id = parent.run;
-        approved = match parent.role {
-            Role::Item { step, .. } | Role::Round { step, .. } | Role::Step(step) => approved.and(Some(step)),
-            Role::Handler(_) => None,
-        };
+        approved = approved.and(parent.role.step());
     }
     let rev = state.meta.rev;
     state.change_run(id, |run| {

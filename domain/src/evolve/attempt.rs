@@ -67,7 +67,8 @@ fn postpone(state: &mut State, due: Due, until: Timestamp) {
                 ) => {
                     state.change_step(run, place, |step| step.wakes_at = Some(until));
                 }
-                Some(Work::Approval(_)) | None => {}
+                None => super::journal::postpone_signals(state, run, place, until),
+                Some(Work::Approval(_)) => {}
             }
         }
         Due::Component(_)

@@ -28,6 +28,7 @@ pub(super) fn created(state: &mut State, child: RunId, parent: &Parent) {
             });
         }
         Role::Step(step) => state.set_work(parent.run, step, Work::Child(child)),
+        Role::Call { .. } => {} // the journal lists it
         Role::Handler(job) => handler_started(state, parent.run, job, child),
         Role::Round { step, .. } if state.runs.get(&child).is_some_and(|child| child.undoes()) => {
             change_block(state, parent.run, step, |block| block.to_undo = Vec::new());

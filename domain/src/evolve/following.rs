@@ -63,7 +63,7 @@ pub(crate) fn path_of<'s>(state: &'s State, mut run: &'s Run) -> (&'s Run, Vec<(
         && let Some(outer) = state.runs.get(&parent.run)
     {
         path.push(match parent.role {
-            Role::Item { step, index } => (step, index),
+            Role::Item { step, index } | Role::Call { step, index } => (step, index),
             Role::Round { step, .. } => (step, run.round().map_or(0, |round| round.index)),
             Role::Step(_) | Role::Handler(_) => (StepIx::MAX, 0), // a handler is never reused
         });

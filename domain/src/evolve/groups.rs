@@ -5,7 +5,6 @@ use alloc::boxed::Box;
 use crate::{
     evolve::{run::step_def, scheduling::set_row},
     model::{
-        child::Role,
         definition::OnConflict,
         group::{GroupScope, HeldGroup, NewestHolder},
         ids::{RunId, StepIx},
@@ -71,10 +70,7 @@ fn note_in_step(state: &mut State, id: RunId, held: &HeldGroup) {
 
 fn starting_step(state: &State, id: RunId) -> Option<(RunId, StepIx)> {
     let parent = state.runs.get(&id)?.parent.as_ref()?;
-    match parent.role {
-        Role::Item { step, .. } | Role::Round { step, .. } | Role::Step(step) => Some((parent.run, step)),
-        Role::Handler(_) => None,
-    }
+    Some((parent.run, parent.role.step()?))
 }
 
 /// Follows the start of a step.

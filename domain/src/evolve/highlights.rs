@@ -16,7 +16,7 @@ use crate::{
 pub(super) fn child_ended(state: &mut State, child: RunId, parent: &Parent) {
     let (place, item) = match parent.role {
         Role::Item { step, index } => (step, Some(index)),
-        Role::Step(step) | Role::Round { step, .. } => (step, None),
+        Role::Step(step) | Role::Round { step, .. } | Role::Call { step, .. } => (step, None),
         Role::Handler(_) => return,
     };
     let Some((child, run)) = state.runs.get(&child).zip(state.runs.get(&parent.run)) else { return };

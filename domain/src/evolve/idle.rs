@@ -128,7 +128,9 @@ pub(super) fn wake_with_ancestors(state: &mut State, id: RunId) {
 fn has_queued_child(state: &State, id: RunId) -> bool {
     let mut children = state.indexes.children(&id).filter_map(|child| state.runs.get(&child));
     children.any(|child| match child.parent.as_ref().map(|parent| parent.role) {
-        Some(Role::Item { .. } | Role::Round { .. }) if child.status != RunStatus::Queued => {
+        Some(Role::Item { .. } | Role::Round { .. } | Role::Call { .. })
+            if child.status != RunStatus::Queued =>
+        {
             has_queued_child(state, child.id)
         }
         _ => child.status == RunStatus::Queued && child.held_step().is_none(),

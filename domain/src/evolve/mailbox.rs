@@ -3,8 +3,8 @@
 use alloc::vec::Vec;
 
 use crate::{
-    CreateRun, Event, FlowEvent, Repeat, Role, RuleChange, Run, RunId, RunStatus, Signal, SignalEvent, State,
-    StepIx, StepOutcome,
+    Awaited, CreateRun, Event, FlowEvent, Parent, Repeat, Role, RuleChange, Run, RunId, RunStatus, Signal,
+    SignalEvent, State, StepIx, StepOutcome, TaskId, TaskJournal,
     decide::{begin::StepContext, join},
     evolve::following::{is_repeated, may_repeat_steps, path_of},
     model::following::StepPath,
@@ -17,7 +17,11 @@ pub(super) fn changed(state: &mut State, event: &SignalEvent) {
         }
         SignalEvent::Taken { owner, name, run, step } => {
             let Some((_, mut path)) = state.runs.get(run).map(|run| path_of(state, run)) else { return };
-            path.push((*step, 0));
+            let journal = state.journal_of(TaskId::Step(*run, *step));
+            match journal.and_then(|journal| journal.wait_for(&Awaited::Signal(name.clone()))) {
+                Some(wait) => path.extend([(*step, TaskJournal::OWN_WAITS), (0, wait.number)]),
+                None => path.push((*step, 0)),
+            }
             state.change_run(*owner, |run| {
                 let mailbox = run.mailbox_mut();
                 let oldest =
@@ -64,7 +68,10 @@ pub(super) fn before(state: &mut State, event: &Event) {
                 give_back(state, *run, |item| *item == (*step, *index));
             }
         }
-        Event::RunEnded { run, parent: Some(_), status, .. } if *status != RunStatus::Completed => {
+        Event::RunEnded { run, parent: Some(parent), status, .. } if *status != RunStatus::Completed => {
+            if let Parent { run: caller, role: Role::Call { step, index }, .. } = **parent {
+                give_back(state, caller, |call| *call == (step, index));
+            }
             hold_for_next_try(state, *run);
         }
         _ => {}
@@ -77,13 +84,28 @@ pub(super) fn run_created(state: &mut State, create: &CreateRun) {
     };
     take_over_from_earlier_try(state, &run);
     if may_repeat_steps(state, &run) {
-        give_back(state, run.id, |step| is_repeated(&run, step));
+        // A journal that continues has its signals.
+        let has_journal =
+            |place: StepIx| run.steps.get(usize::from(place)).is_some_and(|step| step.journal.is_some());
+        give_back(state, run.id, |step| is_repeated(&run, step) && !has_journal(step.0));
     }
     note_continuation(state, &run);
 }
 
 /// Lets the signals wait again that these steps of a run have taken, or any steps inside them.
 fn give_back(state: &mut State, id: RunId, is_chosen: impl Fn(&(StepIx, u32)) -> bool) {
+    give_back_by_path(state, id, |path| path.first().is_some_and(&is_chosen));
+}
+
+/// Lets the signals wait again that a function has taken with the waits of these numbers.
+pub(super) fn give_back_of_waits(state: &mut State, task: TaskId, numbers: &[u32]) {
+    let Some((run, place)) = task.step() else { return };
+    let is_chosen = |path: &[(StepIx, u32)]| matches!(path, [own, (_, number)] if *own == (place, TaskJournal::OWN_WAITS) && numbers.binary_search(number).is_ok());
+    give_back_by_path(state, run, is_chosen);
+}
+
+/// `is_chosen` gets the path from the run to the step that has taken a signal.
+fn give_back_by_path(state: &mut State, id: RunId, is_chosen: impl Fn(&[(StepIx, u32)]) -> bool) {
     let Some(run) = state.runs.get(&id) else { return };
     let owners =
         Vec::from_iter(state.runs_within_workflow(run).filter(|run| run.mailbox.is_some()).map(|run| run.id));
@@ -93,9 +115,7 @@ fn give_back(state: &mut State, id: RunId, is_chosen: impl Fn(&(StepIx, u32)) ->
     let (_, prefix) = path_of(state, run);
     for owner in owners {
         state.change_run(owner, |owner| {
-            let is_inside = |path: &StepPath| {
-                path.strip_prefix(&prefix[..]).and_then(<[_]>::first).is_some_and(&is_chosen)
-            };
+            let is_inside = |path: &StepPath| path.strip_prefix(&prefix[..]).is_some_and(&is_chosen);
             let mailbox = owner.mailbox_mut();
             mailbox.has_gap |= mailbox.forgotten.iter().any(is_inside);
             for signal in mailbox.signals.iter_mut().filter(|signal| signal.held_for.is_empty()) {
@@ -112,7 +132,7 @@ fn place_in_parent(run: &Run) -> Option<(RunId, (StepIx, u32))> {
         Role::Item { step, index } => (step, index),
         Role::Round { step, .. } => (step, run.round()?.index),
         Role::Step(step) => (step, 0),
-        Role::Handler(_) => return None,
+        Role::Call { .. } | Role::Handler(_) => return None,
     };
     Some((parent.run, place))
 }

@@ -23,6 +23,7 @@ mod highlights;
 mod hold;
 mod idle;
 mod job;
+mod journal;
 pub(crate) mod key;
 mod legacy;
 pub(crate) mod lost_work;
@@ -70,6 +71,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
             run::created(state, create);
             following::open_inbox(state, create);
             mailbox::run_created(state, create);
+            journal::run_created(state, create);
         }
         Event::RunStarted { run } => {
             run::started(state, *run);
@@ -182,6 +184,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         Event::HandlersDropped { run } => legacy::handlers_dropped(state, *run),
         Event::ApprovalDecided { run, approved, by, .. } => hold::decided(state, *run, *approved, by),
         Event::Question(event) => question::changed(state, event),
+        Event::Journal(event) => journal::changed(state, event),
         // These events change no rows.
         Event::Emitted { .. } | Event::Posted(..) | Event::Workflow(WorkflowEvent::StartsSkipped(_)) => {}
         Event::Configured(config) => {

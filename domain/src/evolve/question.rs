@@ -11,10 +11,10 @@ pub(super) fn changed(state: &mut State, event: &QuestionEvent) {
     let (mut is_waiting, mut waits_until) = (false, None);
     state.change_step(event.run, event.step, |step| {
         record(step.questions.get_or_insert_default(), &event.change);
-        step.wakes_at = step.open_questions().map(|(_, open)| open.until).min();
+        step.wakes_at = step.next_wake_of_task();
         let own = step.open_questions().filter(|(_, open)| Some(open.token) == token);
         waits_until = own.map(|(_, open)| open.until).max();
-        is_waiting = step.wakes_at.is_some();
+        is_waiting = step.open_questions().next().is_some() || step.journal.iter().any(|all| all.is_parked);
         step.questions.get_or_insert_default().is_parked &= is_waiting;
     });
     state.change_task(&id, |task| match event.change {

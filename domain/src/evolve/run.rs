@@ -55,11 +55,11 @@ fn set_step_status(step: &mut Step, next: StepStatus) {
 
 pub(super) fn started(state: &mut State, id: RunId) {
     let now = state.meta.now;
-    // Items and blocks are covered by their parent's time limit. Every other run has its own limit.
+    // Items, blocks and calls are covered by their parent's time limit. Every other run has its own limit.
     let limited = |run: &&Run| {
-        !run.parent
-            .as_ref()
-            .is_some_and(|parent| matches!(parent.role, Role::Item { .. } | Role::Round { .. }))
+        !run.parent.as_ref().is_some_and(|parent| {
+            matches!(parent.role, Role::Item { .. } | Role::Round { .. } | Role::Call { .. })
+        })
     };
     let run = state.runs.get(&id).filter(limited);
     let timeout = run.and_then(|run| {
@@ -207,6 +207,7 @@ pub(super) fn work_ended(state: &mut State, id: RunId, place: StepIx, ends_as: O
         }
         step.wakes_at = None;
         step.ends_as = ends_as.cloned().map(Box::new);
+        super::journal::task_ended(step);
     });
 }
 
@@ -313,6 +314,7 @@ pub(super) fn step_ended(state: &mut State, id: RunId, place: StepIx, outcome: &
             (block.current, block.next_at) = (None, None);
         }
         step.wakes_at = None;
+        super::journal::task_ended(step);
         match outcome {
             StepOutcome::Completed(output) => (step.output, step.questions) = (Some(output.clone()), None),
             StepOutcome::Failed(failure) | StepOutcome::TimedOut(failure) => {

@@ -94,7 +94,9 @@ pub(super) fn cancel_requested(state: &mut State, id: &TaskId, reason: &Text, de
 /// Ends a standalone task and removes it from memory. The task of a step is removed when its step ends.
 pub(super) fn ended(state: &mut State, id: &TaskId, outcome: &StepOutcome) {
     let now = state.meta.now;
+    super::journal::discard(state, *id);
     state.end_task(id, |task| {
+        task.journal = None;
         task.history = task.history_at(now, outcome.of_attempt(), false);
         task.end_attempt();
         task.retry_at = None;

@@ -100,7 +100,7 @@ fn enclosing_blocks(state: &State, run: &Run, holder: RunId) -> Vec<(BlockIx, St
     for parent in inner.filter_map(|run| run.parent.as_ref()) {
         if let Role::Round { step, .. } = parent.role {
             blocks.extend(state.runs.get(&parent.run).map(|around| (around.block, step)));
-        } else if matches!(parent.role, Role::Item { .. }) {
+        } else if parent.role.is_item_or_call() {
             blocks.clear();
         }
     }

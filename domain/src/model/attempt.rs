@@ -28,8 +28,17 @@ layout! {
 /// It is stored, so add new variants only at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AttemptResult {
-    Completed { output: Json, vars: Vec<(Text, Json)> },
+    Completed {
+        output: Json,
+        vars: Vec<(Text, Json)>,
+    },
     Failed(FailureReport),
+    /// The task waits without a slot for an entry in its journal behind this number.
+    Parked {
+        seen: u32,
+    },
+    /// The worker's code does not fit the journal.
+    Diverged(Failure),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,6 +83,8 @@ pub enum Wait {
     Time,
     /// Until the leader wakes the task, or a short pause has passed. The task's `timeout` limits the whole wait.
     Wake,
+    /// Until the task's journal has a further entry. Workers report this as [`AttemptResult::Parked`].
+    Journal,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -102,6 +113,7 @@ impl Interruption {
             Interruption::Reported(NoVerdict::Wait(Wait::Answer)) => "wait.answer",
             Interruption::Reported(NoVerdict::Wait(Wait::Time)) => "wait.time",
             Interruption::Reported(NoVerdict::Wait(Wait::Wake)) => "wait.wake",
+            Interruption::Reported(NoVerdict::Wait(Wait::Journal)) => "wait.journal",
             Interruption::Reported(NoVerdict::Unfit(Unfit::BeforeStart)) => "unfit.beforeStart",
             Interruption::Reported(NoVerdict::Unfit(Unfit::Halfway)) => "unfit.halfway",
             Interruption::Reported(NoVerdict::Unfit(Unfit::FolderLost)) => "unfit.folderLost",
@@ -170,6 +182,12 @@ impl Task {
 
     pub fn interruption_count(&self, cause: Interruption) -> u32 {
         self.interruptions.as_ref().and_then(|all| all.counts.get(&cause).copied()).unwrap_or(0)
+    }
+
+    /// Whether the task is parked as a function, and not for the answers to its questions alone.
+    pub fn awaits_entry(&self) -> bool {
+        let latest = self.interruptions.as_ref().and_then(|all| all.latest);
+        self.is_parked() && latest == Some(Interruption::Reported(NoVerdict::Wait(Wait::Journal)))
     }
 
     /// Whether the task may end the workers that run it. A worker runs one such task at a time.

@@ -121,7 +121,7 @@ impl Cost {
 /// Marks the cost of a run, with its child runs, as a guess.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Guess {
-    /// The first [`Guess::MODELS_MAX`] models for which a worker had no price.
+    /// The first [`Guess::MODELS_MAX`] models whose cost a worker could not measure.
     pub models: BTreeSet<Text>,
     /// The steps whose cost includes a guess.
     pub steps: BTreeSet<StepIx>,
@@ -176,7 +176,7 @@ pub enum BudgetCommand {
         amount: MicroUsd,
         carried: CarriedBalance,
     },
-    /// Like `Spend`, for a model without a price.
+    /// Like `Spend`, for a model without a price, or an answer that broke off.
     SpendGuess {
         task: TaskId,
         token: Token,

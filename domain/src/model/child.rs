@@ -14,7 +14,7 @@ use crate::model::{
 pub struct Parent {
     pub run: RunId,
     pub role: Role,
-    /// The item's value, if the child runs an item of a `foreach`.
+    /// The value of a `foreach` item, or the input of a call.
     pub item: Option<Json>,
 }
 
@@ -37,6 +37,30 @@ pub enum Role {
         /// Counts all rounds and attempts of the block, from 0.
         index: u32,
     },
+    /// A step in `calls` that a function has started.
+    Call {
+        step: StepIx,
+        /// Counts the calls of the function in all retries of its run, from 0.
+        index: u32,
+    },
+}
+
+impl Role {
+    /// The parent's step that has started the child, unless the child is a handler.
+    pub fn step(self) -> Option<StepIx> {
+        match self {
+            Role::Item { step, .. }
+            | Role::Step(step)
+            | Role::Round { step, .. }
+            | Role::Call { step, .. } => Some(step),
+            Role::Handler(_) => None,
+        }
+    }
+
+    /// Whether the child is one of several that may run at once, each with a value and workspaces of its own.
+    pub fn is_item_or_call(self) -> bool {
+        matches!(self, Role::Item { .. } | Role::Call { .. })
+    }
 }
 
 /// A handler or compensation: a list of steps that is executed after the last step of a run.
@@ -172,6 +196,7 @@ pub(crate) fn child_id(now: Timestamp, parent: RunId, role: Role) -> RunId {
         Role::Handler(Job::OnCancel) => (5, 0, 0),
         Role::Handler(Job::Finally) => (6, 0, 0),
         Role::Round { step, index } => (7, step, index),
+        Role::Call { step, index } => (8, step, index),
     };
     let salt = kind << 48 | u64::from(step) << 32 | u64::from(order);
     let bits = parent.0.as_u128();

@@ -259,6 +259,7 @@ layout! {
     9 since V6: allows_repeat;
     10 since V6: passed_secrets;
     11 since V7: facts;
+    12 since V7: calls;
 }
 
 /// The settings of a step that have a default. New fields go here.
@@ -294,6 +295,8 @@ pub struct StepOptions {
     pub passed_secrets: Option<Vec<Text>>,
     /// `None` unless the step is a task, and before version 7 of the rules. Read it through [`StepDef::facts`].
     pub facts: Option<ActionFacts>,
+    /// The name and the block of each step that the task's function may call.
+    pub calls: Vec<(Text, BlockIx)>,
 }
 
 /// The `cache` setting, which determines when the output of an earlier run is reused.
@@ -310,6 +313,11 @@ impl StepDef {
     /// `None` unless the step is a task.
     pub fn action(&self) -> Option<&ActionName> {
         if let StepKind::Task { action, .. } = &self.kind { Some(action) } else { None }
+    }
+
+    /// The blocks of the steps that the task's function may call.
+    pub fn called_blocks(&self) -> impl Iterator<Item = BlockIx> + '_ {
+        self.options.calls.iter().map(|(_, block)| *block)
     }
 
     /// Whether this task, or another one of its workspace, checks out the commit.

@@ -29,6 +29,7 @@ pub mod health;
 pub mod highlights;
 pub mod ids;
 pub mod job;
+pub mod journal;
 pub mod key;
 pub mod log_bundle;
 pub mod mailbox;

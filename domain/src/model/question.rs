@@ -5,7 +5,10 @@ use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
-use crate::{Event, Json, RunId, Step, StepIx, StepStatus, Task, TaskId, TaskStatus, Text, Timestamp, Token};
+use crate::{
+    Event, JournalChange, JournalEvent, Json, RunId, Step, StepIx, StepStatus, Task, TaskId, TaskStatus,
+    Text, Timestamp, Token,
+};
 
 /// The error code with which a worker gives up its slot until its questions are answered.
 pub const TASK_PARKED: &str = "TASK_PARKED";
@@ -39,6 +42,11 @@ pub enum QuestionStatus {
     Expired,
     /// A later attempt asked something else.
     Withdrawn,
+}
+
+impl QuestionStatus {
+    /// The answer that a task gets for an expired question.
+    pub const EXPIRED_ANSWER: &str = r#"{"approved":false,"timedOut":true}"#;
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,10 +131,33 @@ impl QuestionChange {
 }
 
 impl Event {
+    /// Returns the task whose questions or waits this event changes, if any.
+    pub fn waiting_task(&self) -> Option<TaskId> {
+        match self {
+            Event::Question(event) => Some(TaskId::Step(event.run, event.step)),
+            Event::Journal(event) => match **event {
+                JournalEvent::Changed { change: JournalChange::Written(_), .. }
+                | JournalEvent::Released(_) => None,
+                JournalEvent::Changed { task, .. } => Some(task),
+            },
+            _ => None,
+        }
+    }
+
     /// Returns the task that gives up its assignment with this event, if any.
     pub fn parked_task(&self) -> Option<TaskId> {
-        let Event::Question(event) = self else { return None };
-        (event.change == QuestionChange::Parked).then_some(TaskId::Step(event.run, event.step))
+        use JournalChange::{Diverged, Parked};
+        match self {
+            Event::Question(event) if event.change == QuestionChange::Parked => {
+                Some(TaskId::Step(event.run, event.step))
+            }
+            Event::Journal(event)
+                if let JournalEvent::Changed { task, change: Parked { .. } | Diverged(_) } = **event =>
+            {
+                Some(task)
+            }
+            _ => None,
+        }
     }
 }
 
@@ -156,12 +187,14 @@ impl Step {
     }
 
     pub fn is_parked(&self) -> bool {
-        self.status == StepStatus::Running && self.questions.as_ref().is_some_and(|all| all.is_parked)
+        let awaits_answers = self.questions.as_ref().is_some_and(|all| all.is_parked);
+        self.status == StepStatus::Running
+            && (awaits_answers || self.journal.as_ref().is_some_and(|journal| journal.is_parked))
     }
 }
 
 impl Task {
-    /// Whether the task waits for answers without a worker.
+    /// Whether the task waits without a worker, for answers or for an entry in its journal.
     pub fn is_parked(&self) -> bool {
         self.status == TaskStatus::Blocked && self.time_left.is_some()
     }

@@ -27,7 +27,14 @@ impl Definition {
                     StepKind::ForEach { block, .. } => [Some(*block), None, None],
                     _ => [None; 3],
                 };
-                open.extend(inner.into_iter().flatten().chain(step.compensate).map(|block| (block, token)));
+                open.extend(
+                    inner
+                        .into_iter()
+                        .flatten()
+                        .chain(step.compensate)
+                        .chain(step.called_blocks())
+                        .map(|block| (block, token)),
+                );
                 found.push((step, token));
             }
         }

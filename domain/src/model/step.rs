@@ -52,6 +52,7 @@ pub struct Step {
     pub questions: Option<Box<crate::Questions>>,
     /// The child runs from before the restarts of its job.
     pub abandoned: Vec<RunId>,
+    pub journal: Option<Box<crate::TaskJournal>>,
 }
 
 layout! {
@@ -64,6 +65,7 @@ layout! {
     6 since V5: inner;
     7 since V5: questions;
     8 since V7: abandoned;
+    9 since V7: journal;
 }
 
 impl Step {
@@ -131,6 +133,7 @@ impl Step {
             inner: None,
             questions: None,
             abandoned: Vec::new(),
+            journal: None,
         }
     }
 }

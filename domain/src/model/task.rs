@@ -86,6 +86,8 @@ pub struct Task {
     pub absence: Option<Box<crate::Absence>>,
     /// No time limit of the task expires before this time, because a report may be on its way.
     pub due_min: Option<Timestamp>,
+    /// Only a task without a run has its journal here. Read it through [`State::journal_of`](crate::State::journal_of).
+    pub journal: Option<Box<crate::TaskJournal>>,
 }
 
 layout! {
@@ -104,6 +106,7 @@ layout! {
     11 since V7: interruptions;
     12 since V7: absence;
     13 since V7: due_min;
+    14 since V7: journal;
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -207,7 +210,7 @@ pub enum WakeUp {
     Attempt,
     /// The end of a retry delay, or the start time.
     Timer(Timestamp),
-    /// The answers to its questions, or their deadline, which the step has.
+    /// The answers to its questions or the end of a wait in its journal. The step has their deadlines.
     Answer,
 }
 
@@ -257,6 +260,7 @@ impl Task {
             interruptions: None,
             absence: None,
             due_min: None,
+            journal: None,
         }
     }
 

@@ -252,6 +252,7 @@ impl State {
                 Some(key) => format!("{}[{}:{key}]/{path}", self.id_of_step(outer, step), key.len()),
                 None => format!("{}[{index}]/{path}", self.id_of_step(outer, step)),
             },
+            Role::Call { step, index } => format!("{}[{index}]/{path}", self.id_of_step(outer, step)),
             Role::Handler(job) => format!("({})/{path}", job.name()),
         })
     }

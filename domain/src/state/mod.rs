@@ -90,6 +90,9 @@ pub struct State {
     pub definitions: Table<DefinitionId, Definition>,
     /// The items of running `foreach` steps. They move to the archive when their step ends.
     pub foreach_items: Table<ForEachItemsKey, ForEachItems>,
+    /// The entries of the journals of tasks. These rows exist only in the archive.
+    pub journal_entries: Table<crate::EntryKey, crate::JournalEntry>,
+    pub journal_users: Table<TaskId, crate::JournalUsers>,
     pub workflows: Table<WorkflowName, Workflow>,
     /// The versions of workflows. These rows exist only in the archive.
     pub workflow_versions: Table<(WorkflowName, u64), WorkflowVersion>,
@@ -286,6 +289,8 @@ impl State {
             + self.versions.waiting()
             + self.definitions.waiting()
             + self.foreach_items.waiting()
+            + self.journal_entries.waiting()
+            + self.journal_users.waiting()
             + self.dead.waiting()
             + self.workflows.waiting()
             + self.workflow_versions.waiting()

@@ -5,7 +5,6 @@ use core::{fmt, ops::Bound, time::Duration};
 
 use crate::{
     model::{
-        child::Role,
         ids::{ActionName, ComponentId, RunId, Text, Timestamp},
         run::Run,
         scheduling::{RateLimit, RateWindow, SchedulerRow},
@@ -17,7 +16,7 @@ use crate::{
 };
 
 impl State {
-    /// The workspaces that the run of a workflow or `foreach` item holds.
+    /// The workspaces that the run of a workflow, a `foreach` item or a call holds.
     pub fn workspaces_of(&self, run: RunId) -> Vec<(Workspace, WorkspaceStatus)> {
         self.workspace_rows(run).map(|workspace| self.with_status(workspace)).collect()
     }
@@ -59,7 +58,7 @@ impl State {
 
     /// The nearest run of a workflow or `foreach` item, beginning with `run` itself.
     pub(crate) fn workspace_holder<'a>(&'a self, run: &'a Run) -> &'a Run {
-        let is_item = |run: &Run| run.parent.as_ref().is_some_and(|of| matches!(of.role, Role::Item { .. }));
+        let is_item = |run: &Run| run.parent.as_ref().is_some_and(|of| of.role.is_item_or_call());
         self.runs_within_workflow(run).find(|run| run.block == 0 || is_item(run)).unwrap_or(run)
     }
 

@@ -7,8 +7,8 @@ use alloc::{
 };
 
 use crate::{
-    BlockIx, CHUNK_ITEMS, CheckpointSubject, Definition, JobTurn, Parent, Restart, Reuse, Role, Run, RunId,
-    Seals, Skip, State, StepDef, StepIx, StepKind, StepStatus, Task, TaskId, Text, Workspace, WorkspaceKey,
+    BlockIx, CHUNK_ITEMS, CheckpointSubject, Definition, JobTurn, Parent, Restart, Reuse, Run, RunId, Seals,
+    Skip, State, StepDef, StepIx, StepKind, StepStatus, Task, TaskId, Text, Workspace, WorkspaceKey,
     model::{
         component::DISK_LABEL,
         flow::join_of,
@@ -193,7 +193,7 @@ impl<'a> JobView<'a> {
         }
         let reached: BTreeMap<RunId, BTreeSet<StepIx>> =
             seeds.into_iter().map(|(id, (run, places))| (id, self.with_followers(run, places))).collect();
-        let is_abandoned = |parent: &Parent| match step_of(parent) {
+        let is_abandoned = |parent: &Parent| match parent.role.step() {
             Some(step) => reached.get(&parent.run).is_some_and(|places| places.contains(&step)),
             None => restart.reopens_run && parent.run == self.holder.id,
         };
@@ -234,7 +234,7 @@ impl<'a> JobView<'a> {
                 run.parent.as_ref().filter(|_| run.id != self.holder.id && is_concluding(run))
             {
                 (run, place) =
-                    self.state.runs.get(&parent.run).zip(step_of(parent)).ok_or(Obstacle::RunEnds)?;
+                    self.state.runs.get(&parent.run).zip(parent.role.step()).ok_or(Obstacle::RunEnds)?;
             }
             seeds.entry(run.id).or_insert((run, Vec::new())).1.push(place);
         }
@@ -290,7 +290,8 @@ impl<'a> JobView<'a> {
     fn obstacle_in(&self, step: &StepDef) -> Option<Obstacle> {
         match &step.kind {
             _ if step.has_effects() || step.options.manual || step.options.join.is_some() => {}
-            StepKind::Task { .. } if step.facts().is_agent || step.retry.lost_max == 0 => {}
+            StepKind::Task { .. }
+                if step.facts().is_agent || step.retry.lost_max == 0 || !step.options.calls.is_empty() => {}
             StepKind::Task { .. } if self.is_named_by(step) => return None,
             StepKind::Task { .. } if step.options.workspace.is_some() => return Some(Obstacle::OtherJob),
             StepKind::Condition { .. } | StepKind::Parallel { .. } | StepKind::Delay { .. } => return None,
@@ -328,12 +329,4 @@ impl<'a> JobView<'a> {
 
 fn is_concluding(run: &Run) -> bool {
     run.finishing || run.handling.is_some()
-}
-
-/// `None` for a handler.
-pub(crate) fn step_of(parent: &Parent) -> Option<StepIx> {
-    match parent.role {
-        Role::Item { step, .. } | Role::Step(step) | Role::Round { step, .. } => Some(step),
-        Role::Handler(_) => None,
-    }
 }

@@ -154,7 +154,7 @@ impl Replicas {
 fn check_wake_ups(state: &State) {
     assert_eq!(state.stuck(), Vec::<String>::new());
     for (id, task) in state.tasks.iter() {
-        assert!(state.indexes.has_wake_up(task), "task {id} has exactly one wake-up: {task:?}");
+        assert!(state.indexes.has_wake_up(state, task), "task {id} has exactly one wake-up: {task:?}");
     }
     let counts = state.counts();
     assert!(counts.tasks_running <= state.config().tasks_running_max as usize);

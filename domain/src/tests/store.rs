@@ -29,6 +29,7 @@ pub(super) struct Store {
     costs: BTreeMap<TaskId, Arc<crate::Cost>>,
     run_costs: BTreeMap<RunId, Arc<crate::MicroUsd>>,
     guesses: BTreeMap<RunId, Arc<crate::Guess>>,
+    journal_users: BTreeMap<TaskId, Arc<JournalUsers>>,
     heads: BTreeMap<crate::Text, Arc<crate::Head>>,
     statuses: BTreeMap<crate::Text, Arc<crate::CommitStatus>>,
     workspaces: BTreeMap<WorkspaceKey, Arc<Workspace>>,
@@ -86,6 +87,8 @@ impl Store {
         write(&mut self.costs, &mut state.costs);
         write(&mut self.run_costs, &mut state.run_costs);
         write(&mut self.guesses, &mut state.guesses);
+        state.journal_entries.drain();
+        write(&mut self.journal_users, &mut state.journal_users);
         write(&mut self.heads, &mut state.heads);
         write(&mut self.statuses, &mut state.statuses);
         write(&mut self.workspaces, &mut state.workspaces);
@@ -123,6 +126,7 @@ impl Store {
         restore(&self.costs, &mut state.costs);
         restore(&self.run_costs, &mut state.run_costs);
         restore(&self.guesses, &mut state.guesses);
+        restore(&self.journal_users, &mut state.journal_users);
         restore(&self.heads, &mut state.heads);
         restore(&self.statuses, &mut state.statuses);
         restore(&self.workspaces, &mut state.workspaces);

@@ -175,13 +175,10 @@ impl Gateway {
     ) -> Command {
         let rules = self.cluster.rules();
         match result {
-            result if rules >= Rules::V7 => {
-                Command::EndAttempt(Box::new(AttemptEnd { task, token, result, was_in_time: ending.in_time }))
-            }
-            AttemptResult::Completed { output, vars } if vars.is_empty() => {
+            AttemptResult::Completed { output, vars } if rules < Rules::V7 && vars.is_empty() => {
                 Command::CompleteTask { task, token, output }
             }
-            AttemptResult::Completed { output, vars } => {
+            AttemptResult::Completed { output, vars } if rules < Rules::V7 => {
                 Command::CompleteTaskWithVars { task, token, output, vars }
             }
             AttemptResult::Failed(FailureReport {
@@ -190,12 +187,15 @@ impl Gateway {
                 retry_after,
                 output,
                 ..
-            }) => match output.filter(|_| rules >= Rules::V1) {
+            }) if rules < Rules::V7 => match output.filter(|_| rules >= Rules::V1) {
                 Some(output) => {
                     Command::FailTaskWithOutput { task, token, failure, retryable, retry_after, output }
                 }
                 None => Command::FailTask { task, token, failure, retryable, retry_after },
             },
+            result => {
+                Command::EndAttempt(Box::new(AttemptEnd { task, token, result, was_in_time: ending.in_time }))
+            }
         }
     }
 
@@ -252,6 +252,11 @@ impl Gateway {
     ) -> AttemptResult {
         let mut redaction = self.secrets.redaction(Some(task));
         let failure = redacted_failure(&redaction, error);
+        match ending.wait.filter(|_| self.cluster.rules() >= Rules::V7) {
+            Some(WaitFor::Journal) => return AttemptResult::Parked { seen: ending.seen.unwrap_or(0) },
+            Some(WaitFor::Resume) => return AttemptResult::Diverged(failure),
+            _ => {}
+        }
         let is_retryable = error.retryable.unwrap_or(true);
         let output = output.and_then(|output| Some(redaction.output(&storable(output).ok()?, End::Open)));
         self.log_notices(caller, task, token, redaction.notices);

@@ -29,7 +29,9 @@ impl Gateway {
     /// the result is also `None`.
     pub async fn task_order(&self, delivery: &Delivery) -> Option<WithSetup<TaskOrder>> {
         if !delivery.task.is_seal() {
-            return self.order_of_work(delivery).await;
+            let mut order = self.order_of_work(delivery).await?;
+            order.journal_length = self.cluster.look_at_journal(delivery.task.id, |journal| journal.length);
+            return Some(order);
         }
         let mut setup = Box::<Setup>::default();
         setup.workspace = self.workspace_order(&delivery.task);

@@ -464,6 +464,7 @@ async fn to_message(gateway: &Gateway, order: Order) -> Option<Outgoing> {
             task.trace = order.trace;
             task.secrets = order.secrets;
             task.grace = order.grace;
+            task.journal_length = order.journal_length;
             task.credential = gateway.task_credential(delivery.task.id, delivery.token);
             return Some(task);
         }

@@ -300,6 +300,9 @@ impl From<Rejection> for Refusal {
                 Refusal::new(codes::INVALID_TRANSITION, detail)
                     .hint("another person has decided, or the step has ended: GET /api/v1/runs/{id}")
             }
+            Rejection::JournalFull { .. } => Refusal::new(codes::JOURNAL_FULL, detail).hint(
+                "the recorded entries are kept: fail the attempt, deploy the change, and retry the run",
+            ),
             Rejection::DigestMissing | Rejection::DigestMismatch => {
                 Refusal::new(codes::DIGEST_MISMATCH, detail).hint(
                     "read the request with `orc approval get`, and decide with the digest that it shows",

@@ -89,6 +89,7 @@ static HANDLERS: &[((&str, &str), Handler)] = handlers! {
     TASK_COMPLETE => POST attempts::complete;
     TASK_FAIL => POST attempts::fail;
     TASK_QUESTIONS => POST tasks::questions::ask;
+    TASK_JOURNAL => GET tasks::journal::get, POST tasks::journal::sync;
     TASK_HEARTBEAT => POST attempts::heartbeat;
     TASK_CHECKOUT => POST components::checkout::read;
     TASK_REPOSITORY => POST components::checkout::act;

@@ -246,7 +246,7 @@ impl Gateway {
     async fn delete(&self, batch: &Batch, runs: &[RunId]) -> Result<(), CommandError> {
         let unavailable = |error: ReadError| CommandError::Unavailable(error.to_string());
         for delete in self.cluster.deletion(runs).await.map_err(unavailable)? {
-            self.propose_with_retries(batch, None, Command::DeleteEnded(delete)).await?;
+            self.propose_with_retries(batch, None, delete).await?;
         }
         Ok(())
     }

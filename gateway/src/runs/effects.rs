@@ -6,6 +6,7 @@ use std::sync::Arc;
 use orc_actors::plan::manual::was_undone;
 use orc_api::codes;
 use orc_domain::{Definition, Job, Role, RuleChange, Run, RunStatus, StepDef, StepStatus};
+use orc_internal::actions::is_of_user;
 
 use crate::{Gateway, http::problem::Refusal};
 
@@ -15,8 +16,11 @@ impl Gateway {
         run: &Arc<Run>,
         definition: &Definition,
     ) -> Result<(), Refusal> {
+        // Only the journal of a function shows its effects.
+        let may_have_effects =
+            |step: &StepDef| step.has_effects() || step.action().is_some_and(|action| is_of_user(action));
         if !self.cluster.rules().has(RuleChange::EffectsAreNotRepeated)
-            || !definition.blocks.iter().flatten().any(StepDef::has_effects)
+            || !definition.blocks.iter().flatten().any(may_have_effects)
         {
             return Ok(());
         }
@@ -28,13 +32,18 @@ impl Gateway {
             }
             let steps = definition.block(run.block);
             let is_completed = |place: usize| run.steps[place].status == StepStatus::Completed;
-            if let Some(place) =
-                (0..steps.len()).find(|at| is_whole && steps[*at].has_effects() && is_completed(*at))
-            {
+            let has_acted = |place: &usize| {
+                (steps[*place].has_effects() && is_completed(*place))
+                    || run.steps[*place].journal.as_ref().is_some_and(|journal| journal.has_effects)
+            };
+            if let Some(place) = (0..steps.len()).find(|place| is_whole && has_acted(place)) {
                 return Err(refusal(&steps[place], &top.unwrap_or_default()));
             }
             for (child, role) in self.cluster.children_of(&run).await? {
-                let (Role::Item { step, .. } | Role::Round { step, .. }) = role else { continue };
+                let (Role::Item { step, .. } | Role::Round { step, .. } | Role::Call { step, .. }) = role
+                else {
+                    continue;
+                };
                 let step = usize::from(step);
                 if is_completed(step) && !is_whole {
                     continue;
@@ -50,7 +59,7 @@ impl Gateway {
                             format!("{}[{index}]", steps[step].id)
                         })
                     };
-                    let is_whole = is_whole || is_loop || index.is_some() || has_cleaned_up(&child);
+                    let is_whole = is_whole || is_loop || role.is_item_or_call() || has_cleaned_up(&child);
                     open.push((child, is_whole, top.clone().or_else(|| Some(own()))));
                 }
             }

@@ -142,13 +142,11 @@ pub async fn delete(gateway: Arc<Gateway>, call: Call) -> Answered {
         return Err(refusal);
     }
     let mut deletion = gateway.cluster.deletion(&[run]).await?;
-    let last = deletion.pop().unwrap_or_default();
+    let last = deletion.pop().unwrap_or_else(|| Command::DeleteEnded(Default::default()));
     for parts in deletion {
-        gateway
-            .accepted(&call, gateway.propose_as(&call.caller, None, Command::DeleteEnded(parts)).await?)
-            .await?;
+        gateway.accepted(&call, gateway.propose_as(&call.caller, None, parts).await?).await?;
     }
-    let accepted = gateway.command(&call, Command::DeleteEnded(last)).await?;
+    let accepted = gateway.command(&call, last).await?;
     Ok(Reply::nothing().rev(accepted.rev).replayed(accepted.replayed))
 }
 

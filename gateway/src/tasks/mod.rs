@@ -5,6 +5,7 @@ pub mod batch;
 pub mod create;
 pub mod dead_letters;
 mod dependencies;
+pub mod journal;
 pub mod limits;
 pub mod questions;
 pub mod workspaces;

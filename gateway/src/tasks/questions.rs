@@ -7,6 +7,7 @@ use orc_api::{
     questions::{AskQuestion, Question, QuestionAnswer, QuestionAsked},
 };
 use orc_domain::{Command, Json, QuestionStatus, Rejection, TaskId, Text, Token};
+use orc_services::secrets::Redaction;
 use serde_json::json;
 
 use crate::{
@@ -53,18 +54,8 @@ fn command(
     token: Token,
     question: &Question,
 ) -> Result<orc_domain::AskQuestion, Refusal> {
-    let mut shown = json!(question);
-    if let Some(fields) = shown.as_object_mut() {
-        fields.retain(|name, _| !matches!(name.as_str(), "key" | "timeout" | "earlierTask"));
-    }
-    let shown = shown.to_string();
-    if shown.len() > QUESTION_BYTES_MAX {
-        return Err(Refusal::invalid(
-            "/question",
-            format!("a question has at most {QUESTION_BYTES_MAX} bytes"),
-        ));
-    }
-    let request = gateway.secrets.redaction(Some(task)).result(&shown, "question");
+    let request = shown(question, &mut gateway.secrets.redaction(Some(task)));
+    let request = request.map_err(|why| Refusal::invalid("/question", why))?;
     // An answer counts only for this workflow, and only for the content that the person saw.
     let workflow = task.step().and_then(|(run, _)| Some(gateway.cluster.run(&run)?.workflow.to_string()));
     let budget = question.budget.as_deref().map(str::parse::<orc_domain::StateKey>).transpose();
@@ -75,9 +66,26 @@ fn command(
         request,
         approvers: question.approvers.iter().map(|name| Text::from(name.as_str())).collect(),
         self_approval: question.self_approval != Some(false),
-        timeout: question.timeout.map_or(TIMEOUT_DEFAULT, Duration::from).min(TIMEOUT_MAX),
+        timeout: timeout(question),
         budget: budget.map_err(|_| Refusal::invalid("/question/budget", "the task has no such budget"))?,
     })
+}
+
+/// The JSON that the approvers see. The error is a message for the user.
+pub(super) fn shown(question: &Question, redaction: &mut Redaction<'_>) -> Result<Json, String> {
+    let mut shown = json!(question);
+    if let Some(fields) = shown.as_object_mut() {
+        fields.retain(|name, _| !matches!(name.as_str(), "key" | "timeout" | "earlierTask"));
+    }
+    let shown = shown.to_string();
+    if shown.len() > QUESTION_BYTES_MAX {
+        return Err(format!("a question has at most {QUESTION_BYTES_MAX} bytes"));
+    }
+    Ok(redaction.result(&shown, "question"))
+}
+
+pub(super) fn timeout(question: &Question) -> Duration {
+    question.timeout.map_or(TIMEOUT_DEFAULT, Duration::from).min(TIMEOUT_MAX)
 }
 
 type Found = Option<(ApprovalId, QuestionStatus)>;
@@ -98,7 +106,7 @@ async fn earlier_answer(gateway: &Gateway, task: &str, key: &str) -> Result<Foun
 fn reply(id: ApprovalId, status: &QuestionStatus) -> Answered {
     let answer = match status {
         QuestionStatus::Answered(answer) => Some(answer.as_str()),
-        QuestionStatus::Expired => Some(r#"{"approved":false,"timedOut":true}"#),
+        QuestionStatus::Expired => Some(QuestionStatus::EXPIRED_ANSWER),
         QuestionStatus::Open(_) | QuestionStatus::Withdrawn => None,
     };
     let answer = answer.map(serde_json::from_str::<QuestionAnswer>).transpose().map_err(|error| {

@@ -9,7 +9,7 @@ use orc_actors::{
 };
 use orc_api::trace::POSITION_KEY;
 use orc_domain::{
-    ChildStart, ClusterConfig, Component, ComponentId, Definition, DefinitionId, DeleteEnded, Effect, Event,
+    ChildStart, ClusterConfig, Command, Component, ComponentId, Definition, DefinitionId, Effect, Event,
     EventPage, Failure, KeyRecord, Labels, NodeId, Outcome, Proposal, QueuedMessage, Recorded,
     RetentionCursor, RetentionLimits, Rules, Run, RunId, Schedule, ScheduleId, ScheduleSpec, Snapshot,
     StateKey, StuckSearch, Task, TaskId, Text, Timestamp, Unavailable, Workflow, WorkflowName,
@@ -294,7 +294,7 @@ impl UpkeepSource for ReplicaAdapter {
         self.cluster.dead(task).is_some()
     }
 
-    fn deletion<'a>(&'a self, runs: &'a [RunId]) -> Read<'a, Vec<DeleteEnded>> {
+    fn deletion<'a>(&'a self, runs: &'a [RunId]) -> Read<'a, Vec<Command>> {
         Box::pin(self.cluster.deletion(runs).err_into())
     }
 

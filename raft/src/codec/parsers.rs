@@ -63,6 +63,7 @@ pub fn row(bytes: &[u8]) {
     rows!(EventRow, AnswerRow, Manifest, Owner, ForEachItems, DeadTask, Workflow, WorkflowVersion, Schedule);
     rows!(CommitStatus, DeliveryLog, Intake, orc_domain::Head, orc_domain::WorkItem);
     rows!(orc_domain::Account, orc_domain::Cost, orc_domain::MicroUsd, orc_domain::Guess);
+    rows!(orc_domain::JournalEntry, orc_domain::JournalUsers);
     rows!(
         CachedOutput,
         Snapshot,

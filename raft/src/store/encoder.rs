@@ -68,6 +68,8 @@ pub struct Changes {
     pub costs: Vec<Change<TaskId, orc_domain::Cost>>,
     pub run_costs: Vec<Change<RunId, orc_domain::MicroUsd>>,
     pub guesses: Vec<Change<RunId, orc_domain::Guess>>,
+    pub journal_entries: Vec<Change<orc_domain::EntryKey, orc_domain::JournalEntry>>,
+    pub journal_users: Vec<Change<TaskId, orc_domain::JournalUsers>>,
     pub heads: Vec<Change<Text, orc_domain::Head>>,
     pub work_items: Vec<Change<Text, orc_domain::WorkItem>>,
     pub statuses: Vec<Change<Text, CommitStatus>>,
@@ -117,6 +119,8 @@ impl Changes {
             costs: state.costs.drain(),
             run_costs: state.run_costs.drain(),
             guesses: state.guesses.drain(),
+            journal_entries: state.journal_entries.drain(),
+            journal_users: state.journal_users.drain(),
             heads: state.heads.drain(),
             work_items: state.work_items.drain(),
             statuses: state.statuses.drain(),
@@ -246,6 +250,8 @@ impl Encoder {
         self.table(disk, &mut batch, keys::COSTS, &changes.costs)?;
         self.table(disk, &mut batch, keys::RUN_COSTS, &changes.run_costs)?;
         self.table(disk, &mut batch, keys::GUESSES, &changes.guesses)?;
+        self.table(disk, &mut batch, keys::JOURNAL_ENTRIES, &changes.journal_entries)?;
+        self.table(disk, &mut batch, keys::JOURNAL_USERS, &changes.journal_users)?;
         self.table(disk, &mut batch, keys::HEADS, &changes.heads)?;
         self.table(disk, &mut batch, keys::WORK_ITEMS, &changes.work_items)?;
         self.table(disk, &mut batch, keys::STATUSES, &changes.statuses)?;

@@ -205,6 +205,7 @@ impl Flusher {
         view.versions.settle(&changes.versions, |_| ());
         view.definitions.settle(&changes.definitions, |_| ());
         view.foreach_items.settle(&changes.foreach_items, |_| ());
+        view.journal_entries.settle(&changes.journal_entries, |_| ());
         view.dead.settle(&changes.dead, |_| ());
         view.workflows.settle(&changes.workflows, |_| ());
         view.workflow_versions.settle(&changes.workflow_versions, |_| ());

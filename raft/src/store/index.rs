@@ -95,6 +95,8 @@ impl Indexed for orc_domain::Account {}
 impl Indexed for orc_domain::Cost {}
 impl Indexed for orc_domain::MicroUsd {}
 impl Indexed for orc_domain::Guess {}
+impl Indexed for orc_domain::JournalEntry {}
+impl Indexed for orc_domain::JournalUsers {}
 impl Indexed for CommitStatus {}
 impl Indexed for orc_domain::WorkItem {}
 impl Indexed for AccessSettings {}

@@ -90,6 +90,8 @@ pub const ACCOUNTS: Rows = Rows { live: 0xa0, archive: 0xa1, index: None };
 pub const COSTS: Rows = Rows { live: 0xa2, archive: 0xa3, index: None };
 pub const RUN_COSTS: Rows = Rows { live: 0xa4, archive: 0xa5, index: None };
 pub const GUESSES: Rows = Rows { live: 0xa6, archive: 0xa7, index: None };
+pub const JOURNAL_ENTRIES: Rows = Rows { live: 0xa8, archive: 0xa9, index: None };
+pub const JOURNAL_USERS: Rows = Rows { live: 0xaa, archive: 0xab, index: None };
 pub const WORKSPACES: Rows = Rows { live: b'4', archive: b'5', index: None };
 pub const SCHEDULER: Rows = Rows { live: b'6', archive: b'7', index: None };
 pub const ARTIFACTS: Rows = Rows { live: b'2', archive: b'3', index: None };
@@ -142,6 +144,8 @@ pub const TABLES: &[Rows] = &[
     COSTS,
     RUN_COSTS,
     GUESSES,
+    JOURNAL_ENTRIES,
+    JOURNAL_USERS,
 ];
 
 pub trait RowKey: Ord + Clone + Send + Sync + 'static {
@@ -441,6 +445,22 @@ impl RowKey for ForEachItemsKey {
 
     fn spread(&self) -> usize {
         self.0.spread() + usize::from(self.1) + usize::from(self.2)
+    }
+}
+
+impl RowKey for orc_domain::EntryKey {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.0.write(out);
+        out.extend_from_slice(&self.1.to_be_bytes());
+    }
+
+    fn read(bytes: &[u8]) -> Option<Self> {
+        let (task, number) = bytes.split_last_chunk()?;
+        Some((TaskId::read(task)?, u32::from_be_bytes(*number)))
+    }
+
+    fn spread(&self) -> usize {
+        self.0.spread()
     }
 }
 

@@ -113,6 +113,12 @@ impl Pass<'_> {
         self.table(keys::COSTS, &mut state.costs, view.map(|view| &view.costs))?;
         self.table(keys::RUN_COSTS, &mut state.run_costs, view.map(|view| &view.run_costs))?;
         self.table(keys::GUESSES, &mut state.guesses, view.map(|view| &view.guesses))?;
+        self.table(
+            keys::JOURNAL_ENTRIES,
+            &mut state.journal_entries,
+            view.map(|view| &view.journal_entries),
+        )?;
+        self.table(keys::JOURNAL_USERS, &mut state.journal_users, None)?;
         self.table(keys::HEADS, &mut state.heads, None)?;
         self.table(keys::WORK_ITEMS, &mut state.work_items, None)?;
         self.table(keys::STATUSES, &mut state.statuses, None)?;

@@ -5,9 +5,10 @@ use std::{ops::Bound, sync::Arc};
 
 use orc_domain::{
     Account, ClusterConfig, Component, ComponentId, Cost, DeadMessage, DeadTask, Definition, DefinitionId,
-    EventPage, ForEachItems, ForEachItemsKey, Guess, KeyRecord, Listed, MessageId, MicroUsd, QueuedMessage,
-    Recorded, RetentionCursor, RetentionLimits, Rules, Run, RunId, Schedule, ScheduleId, Snapshot,
-    SnapshotId, StateKey, Task, TaskId, VersionRecord, Workflow, WorkflowName, WorkflowVersion,
+    EntryKey, EventPage, ForEachItems, ForEachItemsKey, Guess, JournalEntry, KeyRecord, Listed, MessageId,
+    MicroUsd, QueuedMessage, Recorded, RetentionCursor, RetentionLimits, Rules, Run, RunId, Schedule,
+    ScheduleId, Snapshot, SnapshotId, StateKey, Task, TaskId, VersionRecord, Workflow, WorkflowName,
+    WorkflowVersion,
 };
 
 use super::{
@@ -240,6 +241,40 @@ impl StateReader {
                 }
             }
             Ok(passed)
+        };
+        self.read_memory_and_disk(read).await
+    }
+
+    /// Reads entries of a journal until they have `bytes_max`. Returns `None` if one of them has been deleted.
+    pub async fn find_journal_entries(
+        &self,
+        wanted: Vec<EntryKey>,
+        bytes_max: usize,
+    ) -> Result<Option<Vec<Arc<JournalEntry>>>, ReadError> {
+        let recent = wanted.iter().map(|key| self.view().journal_entries.get(key));
+        if let Some(mut entries) = recent.collect::<Option<Vec<_>>>() {
+            let mut bytes = 0;
+            entries.retain(|entry| {
+                bytes += entry.bytes();
+                bytes - entry.bytes() < bytes_max
+            });
+            return Ok(Some(entries));
+        }
+        let read = move |core: &Core, disk: &StateDisk| {
+            let (mut entries, mut bytes) = (Vec::new(), 0);
+            for key in &wanted {
+                let found = match core.published.view.journal_entries.get(key) {
+                    None => disk.archived::<_, JournalEntry>(keys::JOURNAL_ENTRIES, key)?.map(Arc::new),
+                    recent => recent,
+                };
+                let Some(entry) = found else { return Ok(None) };
+                bytes += entry.bytes();
+                entries.push(entry);
+                if bytes >= bytes_max {
+                    break;
+                }
+            }
+            Ok(Some(entries))
         };
         self.read_memory_and_disk(read).await
     }

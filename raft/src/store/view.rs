@@ -333,11 +333,16 @@ pub struct View {
     pub costs: Shards<TaskId, orc_domain::Cost>,
     pub run_costs: Shards<RunId, orc_domain::MicroUsd>,
     pub guesses: Shards<RunId, orc_domain::Guess>,
+    /// Holds only the entries that are not on the disk yet.
+    pub journal_entries: Shards<orc_domain::EntryKey, orc_domain::JournalEntry>,
 }
 
 impl View {
     /// Publishes the changes since the last call.
     pub(super) fn refresh(&self, state: &mut State) {
+        // A reader that finds a journal's length in a run or task must find its entries too.
+        self.journal_entries.set(state.journal_entries.take_fresh());
+        state.journal_users.take_fresh(); // read by the rules only
         self.run_ledger.refresh(&self.runs, &mut state.runs);
         self.task_ledger.refresh(&self.tasks, &mut state.tasks);
         self.components.set(state.components.take_fresh());
@@ -396,6 +401,7 @@ impl View {
         self.costs.replace(&state.costs);
         self.run_costs.replace(&state.run_costs);
         self.guesses.replace(&state.guesses);
+        self.journal_entries.replace(&state.journal_entries);
     }
 }
 

@@ -41,7 +41,9 @@ pub fn step_path(cluster: &Cluster, task: TaskId) -> String {
         run = parent.run;
         let (outer, index) = match parent.role {
             Role::Step(step) | Role::Round { step, .. } => (name(run, step), String::new()),
-            Role::Item { step, index } => (name(run, step), format!("[{index}]")),
+            Role::Item { step, index } | Role::Call { step, index } => {
+                (name(run, step), format!("[{index}]"))
+            }
             Role::Handler(job) => (job.name().to_owned(), String::new()),
         };
         // A step with `foreach` or `repeat` is wrapped in a step with the same id.

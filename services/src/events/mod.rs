@@ -5,6 +5,7 @@ mod attempt_view;
 mod budget_view;
 mod delivery_view;
 mod flow_view;
+mod journal_view;
 mod names;
 mod question_view;
 mod repository_view;

@@ -43,6 +43,7 @@ pub fn kind(event: &Event) -> &str {
         Event::ApprovalAwaited { .. } => "step.approvalAwaited",
         Event::MessageAwaited { .. } => "step.messageAwaited",
         Event::Question(event) => super::question_view::kind(event),
+        Event::Journal(event) => super::journal_view::kind(event),
         Event::ApprovalDecided { .. } => "step.approvalDecided",
         Event::RunSignalled { .. } => "workflow.signalled",
         Event::SignalTaken { .. } => "workflow.signalTaken",
@@ -231,6 +232,7 @@ fn describe(event: &Event, names: &dyn Names) -> EventContent {
             })
         }
         Event::Question(event) => super::question_view::describe(event, names),
+        Event::Journal(event) => super::journal_view::describe(event, names),
         Event::Attempt(event) => super::attempt_view::describe(event, names),
         Event::Signal(event) => super::signal_view::describe(event, names),
         Event::RunSignalled { run, name, data: sent } => {
@@ -324,7 +326,7 @@ pub(super) fn of_component(component: &orc_domain::ComponentId) -> EventContent 
 }
 
 /// An event about one or more deleted rows. Its subject is the id of the first row.
-fn deleted<I: ToString>(name: &'static str, ids: &[I]) -> EventContent {
+pub(super) fn deleted<I: ToString>(name: &'static str, ids: &[I]) -> EventContent {
     let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
     EventContent(ids.first().cloned().unwrap_or_default(), Data::default().with(name, ids))
 }
@@ -456,7 +458,7 @@ fn session_ended(end: SessionEnd) -> &'static str {
 fn child_kind(parent: Option<&Parent>, status: Option<RunStatus>) -> Option<&'static str> {
     match parent?.role {
         Role::Step(_) => return None,
-        Role::Item { .. } | Role::Round { .. } | Role::Handler(_) => {}
+        Role::Item { .. } | Role::Round { .. } | Role::Call { .. } | Role::Handler(_) => {}
     }
     Some(match status {
         None => "workflow.childCreated",
@@ -479,7 +481,7 @@ fn with_parent(data: Data, parent: Option<&Parent>) -> Data {
     let Some(parent) = parent else { return data };
     let data = data.text("parentRunId", parent.run);
     match parent.role {
-        Role::Item { step, index } | Role::Round { step, index } => {
+        Role::Item { step, index } | Role::Round { step, index } | Role::Call { step, index } => {
             data.with("parentStep", step).with("index", index)
         }
         Role::Step(step) => data.with("parentStep", step),

@@ -100,8 +100,8 @@ pub(super) fn count_event(
                 task.waits_again(true, at, event_counters);
             }
         }
-        Event::Question(event) => {
-            if let Some(task) = tracker.task(orc_domain::TaskId::Step(event.run, event.step), rows) {
+        Event::Question(_) | Event::Journal(_) => {
+            if let Some(task) = recorded.event.waiting_task().and_then(|task| tracker.task(task, rows)) {
                 task.waits_again(recorded.event.parked_task().is_some(), at, event_counters);
             }
         }

@@ -105,7 +105,7 @@ fn action_of(kind: &StepKind) -> Option<ActionName> {
 fn counts(parent: Option<&Parent>) -> bool {
     parent.is_none_or(|parent| match parent.role {
         Role::Step(_) => true,
-        Role::Item { .. } | Role::Round { .. } | Role::Handler(_) => false,
+        Role::Item { .. } | Role::Round { .. } | Role::Call { .. } | Role::Handler(_) => false,
     })
 }
 

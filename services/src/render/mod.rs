@@ -2,6 +2,7 @@
 
 pub mod data;
 pub mod environment;
+pub mod journal;
 pub mod masks;
 pub mod repository;
 pub mod runs;

@@ -3,8 +3,9 @@
 
 use std::{collections::BTreeMap, ops::Deref, sync::Arc, time::Duration};
 
+use super::journals;
 use orc_domain::{
-    ActionBacklog, ActionName, CHUNK_ITEMS, DeadTask, DeleteEnded, ForEachItems, ForEachItemsKey,
+    ActionBacklog, ActionName, CHUNK_ITEMS, Command, DeadTask, DeleteEnded, ForEachItems, ForEachItemsKey,
     Idempotency, NodeId, Note, Outcome, Recorded, Role, Run, RunId, State, StateKey, StepIx, TaskId,
     Timestamp, Unavailable, VersionRecord, Work, WorkflowName, WorkflowVersion,
 };
@@ -239,17 +240,19 @@ impl Cluster {
         self.find_foreach_items((run, step_index, number)).await
     }
 
-    /// Builds the commands that delete ended runs, along with their child runs and items. The commands must
+    /// Builds the commands that delete ended runs, along with their child runs, items and journals. The commands must
     /// be proposed in order. They delete children before parents, so an interrupted deletion can be repeated.
-    pub async fn deletion(&self, runs: &[RunId]) -> Result<Vec<DeleteEnded>, ReadError> {
+    pub async fn deletion(&self, runs: &[RunId]) -> Result<Vec<Command>, ReadError> {
         let mut open = self.filter_runs(runs.to_vec(), has_children_or_items).await?;
         let plain = runs.iter().rev().filter(|run| !open.contains(run));
         let mut to_delete: Vec<_> = plain.copied().map(RowToDelete::Run).collect();
+        let mut spans = Vec::new();
         while let Some(id) = open.pop() {
             to_delete.push(RowToDelete::Run(id));
             // The cluster will refuse to delete a live run, so do not delete that run's children and items
             // either.
             let Some(run) = self.find_run(id).await?.filter(|run| run.status.is_terminal()) else { continue };
+            spans.extend(journals::spans_of(&run));
             to_delete.extend(item_row_keys(&run).map(RowToDelete::ForEach));
             let abandoned = run.steps.iter().flat_map(|step| &step.abandoned).copied();
             // A `foreach` that was skipped after a restart of its job has left one row of items.
@@ -264,7 +267,7 @@ impl Cluster {
             }
         }
         to_delete.reverse();
-        let mut commands = Vec::new();
+        let mut commands = journals::releases(spans);
         for rows in to_delete.chunks(DeleteEnded::MAX) {
             let mut command = DeleteEnded::default();
             for row in rows {
@@ -273,7 +276,7 @@ impl Cluster {
                     RowToDelete::ForEach(foreach_progress) => command.foreach_items.push(*foreach_progress),
                 }
             }
-            commands.push(command);
+            commands.push(Command::DeleteEnded(command));
         }
         Ok(commands)
     }
@@ -288,6 +291,7 @@ fn children_in_row(run: &Run) -> BTreeMap<RunId, Role> {
         for (child, role) in state.block_progress().iter().flat_map(|block| block.children(step)) {
             children.entry(child).or_insert(role);
         }
+        children.extend(state.journal.iter().flat_map(|journal| journal.children(step)));
         if let Some(Work::Child(child)) = state.work.as_deref() {
             children.insert(*child, Role::Step(step));
         }
@@ -298,7 +302,7 @@ fn children_in_row(run: &Run) -> BTreeMap<RunId, Role> {
 fn has_children_or_items(run: &Run) -> bool {
     !children_in_row(run).is_empty()
         || item_row_keys(run).next().is_some()
-        || run.steps.iter().any(|step| !step.abandoned.is_empty())
+        || run.steps.iter().any(|step| !step.abandoned.is_empty() || step.journal.is_some())
 }
 
 /// The keys of all rows that store `foreach` items of this run.

@@ -6,6 +6,7 @@ mod catalog;
 mod census;
 mod cluster;
 mod failed_tests;
+mod journals;
 pub(crate) mod rules;
 mod run_warnings;
 mod scheduling;

@@ -174,7 +174,7 @@ impl SecretStore {
         }
         run.parent.as_ref().is_none_or(|parent| match parent.role {
             Role::Step(_) => true,
-            Role::Handler(_) => false,
+            Role::Handler(_) | Role::Call { .. } => false,
             Role::Item { .. } | Role::Round { .. } => self.cluster.run(&parent.run).is_some_and(|outer| {
                 outer.definition != run.definition || self.is_at_start(&outer, definition)
             }),

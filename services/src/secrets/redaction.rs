@@ -153,6 +153,11 @@ impl Redaction<'_> {
         is_changed.then(|| serde_json::to_string(&fields).expect("JSON values serialize"))
     }
 
+    /// Whether a result would not keep this text as it is.
+    pub fn has_secret(&self, text: &str) -> bool {
+        self.json(&serde_json::Value::from(text).to_string()).is_some()
+    }
+
     /// Redacts a result, and adds a notice for each changed field. `noun` says what the fields are.
     pub fn result(&mut self, json: &str, noun: &str) -> Json {
         let Some(redacted) = self.json(json) else { return Json::from(json) };

@@ -228,6 +228,7 @@ pub fn step_of(role: Role) -> Option<StepIx> {
     match role {
         Role::Item { step, .. }
         | Role::Round { step, .. }
+        | Role::Call { step, .. }
         | Role::Step(step)
         | Role::Handler(Job::Compensate(step)) => Some(step),
         Role::Handler(Job::OnFailure | Job::OnCancel | Job::Finally) => None,

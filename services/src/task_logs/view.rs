@@ -88,6 +88,9 @@ impl Log {
                     (outer(step).map(|step| format!("{}[{label}]", step.id)), outer(step))
                 }
                 Role::Round { step, index } => (outer(step).map(|step| round_name(step, index)), outer(step)),
+                Role::Call { step, index } => {
+                    (outer(step).map(|step| format!("{}[{index}]", step.id)), outer(step))
+                }
                 Role::Step(step) => (outer(step).map(|step| step.id.to_string()), outer(step)),
                 Role::Handler(job) => (Some(job.name().to_owned()), None),
             };

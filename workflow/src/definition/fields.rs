@@ -99,7 +99,7 @@ impl Form {
     /// The fields that are specific to this form of step.
     fn fields(self) -> &'static [&'static str] {
         match self {
-            Form::Task => &["action", "config", "with", "env"],
+            Form::Task => &["action", "config", "with", "env", "calls"],
             Form::Run => &["run", "shell", "workdir", "env", "config", "with"],
             Form::Http => &["http", "config", "with"],
             Form::Agent => &["agent", "env"],

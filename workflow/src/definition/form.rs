@@ -98,6 +98,9 @@ fn read_cache(reader: &mut Reader<'_>, node: &Node) -> Option<Cache> {
 }
 
 fn task(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults, options: &mut Options) -> StepKind {
+    if let Some(kind) = computed_task(reader, node) {
+        return kind;
+    }
     let config = config_of(reader, node);
     let inner = config.and_then(|config| config.get("action"));
     let action = node.get("action").or(inner).and_then(|node| reader.word(node, "`action`"));
@@ -119,6 +122,27 @@ fn task(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults, options: &mut
         reader.report.at(env, code::CONFLICT, "`env` applies to scripts only, pass values in `config`");
     }
     task_kind(&action, json, templated)
+}
+
+/// Reads a task of the user's own worker whose whole `with` is one expression.
+fn computed_task(reader: &mut Reader<'_>, node: &Node) -> Option<StepKind> {
+    let (given, None) = (node.get("with").or(node.get("config"))?, node.get("with").and(node.get("config")))
+    else {
+        return None;
+    };
+    let text = given.text().filter(|text| text.starts_with("${{") && text.ends_with("}}"))?;
+    let action = node.get("action")?.text().filter(|action| orc_internal::actions::is_of_user(action))?;
+    if template::expressions(text).count() != 1 || node.get("env").is_some() {
+        return None;
+    }
+    reader.require_rules(given, "an expression as the whole `with`", orc_domain::Rules::V7);
+    reader.word(node.get("action")?, "`action`");
+    reader.templates(given);
+    Some(StepKind::Task {
+        action: action.into(),
+        config: Json::from(JsonValue::from(text).to_string()),
+        templated: true,
+    })
 }
 
 /// Returns `config.timeout` if it limits the step. Beside a step's own `action`, the config is only data, but

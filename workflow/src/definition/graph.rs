@@ -12,6 +12,7 @@ use orc_domain::{Block, BlockIx, OnFalse, StepDef, StepIx, StepKind, Text};
 use super::{
     Mode,
     block::{BlockDraft, refuse_manual},
+    calls::CallDraft,
     error::{Report, code},
     names::{Ids, NameScope, StepNames, VisibleNames},
     read::Reader,
@@ -136,9 +137,10 @@ impl<'r, 'c> Linker<'r, 'c> {
         let outer = &outer.without(&list.nodes.iter().map(|node| &*node.draft.id).collect());
         let ended = outer.with(list.nodes.iter().map(|node| &node.names));
         for position in 0..list.nodes.len() {
-            let Draft { uses, each, body, options, .. } = &list.nodes[position].draft;
+            let Draft { uses, each, calls, body, options, .. } = &list.nodes[position].draft;
             let looks_back = !uses.is_empty()
                 || each.is_some()
+                || !calls.is_empty()
                 || matches!(body, Body::Block(_))
                 || options.setup.wants_files();
             let before = if looks_back { list.before(position) } else { Vec::new() };
@@ -166,6 +168,11 @@ impl<'r, 'c> Linker<'r, 'c> {
             if let (Some(each), StepKind::ForEach { block, .. }) = (draft.each.take(), kind) {
                 *block = self.block(vec![*each], &visible());
             }
+        }
+        for CallDraft { name, step, mark } in mem::take(&mut draft.calls) {
+            let block = self.block(vec![step], &visible());
+            self.marks.insert(mark, block);
+            draft.options.extra.calls.push((name, block));
         }
         if let Some(undo) = draft.compensate.take() {
             draft.options.compensate = Some(self.block(vec![*undo], ended));

@@ -12,6 +12,7 @@ mod cache;
 pub mod cache_images;
 mod cache_scope;
 mod call;
+mod calls;
 mod container;
 mod dash_habits;
 mod document;

@@ -156,6 +156,11 @@ impl Ids {
         if let Some(each) = draft.each.as_deref() {
             self.add_inside(report, each);
         }
+        for call in &draft.calls {
+            let outer = std::mem::take(&mut self.in_block);
+            self.add(report, &call.step);
+            self.in_block = outer;
+        }
         self.read_around.truncate(around);
         self.add_all(report, draft.compensate.as_deref());
     }

@@ -287,6 +287,12 @@ fn each_inside(
             each_of_list(handler, &format!("{}_{suffix}", position.path), false, visit);
         }
     }
+    if let Some(Value::Map(calls)) = step.get_mut("calls").map(|calls| &mut calls.value) {
+        for call in calls {
+            let path = format!("{}_{}", position.path, call.key);
+            each_inside(&mut call.value, &StepPosition { path: &path, number: 1, needs_name: false }, visit);
+        }
+    }
     if let Some(undo) = step.get_mut("compensate") {
         let path = format!("compensate_{}", position.path);
         each_inside(undo, &StepPosition { path: &path, number: 1, needs_name: false }, visit);

@@ -98,6 +98,7 @@ fn block<'d>(definition: &'d Definition, place: BlockIx) -> Vec<StepOutline<'d>>
 fn notes(step: &StepDef) -> Vec<String> {
     let mut notes = Vec::new();
     notes.extend(step.options.manual.then(|| "manual".to_owned()));
+    notes.extend(step.options.calls.iter().map(|(name, _)| format!("calls {name}")));
     notes.extend(step.options.join.map(|join| format!("join {}", join.count)));
     if let StepKind::Block(block) = &step.kind {
         notes.extend(block.template.as_ref().map(|template| format!("uses {}", template.name)));

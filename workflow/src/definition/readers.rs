@@ -31,8 +31,12 @@ fn any_text(definition: &Definition, step: &StepDef, reads: &dyn Fn(&str) -> boo
         }
         _ => [None; 3],
     };
-    let mut steps =
-        inner.into_iter().flatten().chain(step.compensate).flat_map(|block| definition.block(block));
+    let mut steps = inner
+        .into_iter()
+        .flatten()
+        .chain(step.compensate)
+        .chain(step.called_blocks())
+        .flat_map(|block| definition.block(block));
     serde_json::to_string(&step).ok().is_none_or(|text| reads(&text))
         || steps.any(|step| any_text(definition, step, reads))
 }

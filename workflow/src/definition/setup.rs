@@ -184,8 +184,8 @@ impl Setup {
 pub(super) fn insert(kind: &mut StepKind, setup: JsonValue) {
     let StepKind::Task { config, templated, .. } = kind else { return };
     *templated |= template::has_any(&setup.to_string());
-    let mut fields: JsonValue =
-        serde_json::from_str(config.as_str()).expect("the compiler wrote this object");
-    fields[SETUP] = setup;
-    *config = Json::from(fields.to_string());
+    // A computed `with` has no fields, and the settings that would add a setup are errors beside it.
+    let Ok(mut fields) = serde_json::from_str::<Map<String, JsonValue>>(config.as_str()) else { return };
+    fields.insert(SETUP.to_owned(), setup);
+    *config = Json::from(JsonValue::Object(fields).to_string());
 }

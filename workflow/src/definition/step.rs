@@ -8,6 +8,7 @@ use orc_domain::{BlockIx, Cache, Labels, Priority, Retry, StepKind, StepOptions,
 use super::{
     artifacts::{self, Makers},
     block::{self, BlockDraft},
+    calls::{self, CallDraft},
     error::code,
     fields::{Form, check_fields, form_of, read_plain},
     foreach, form,
@@ -35,6 +36,7 @@ pub(super) struct Draft<'n> {
     pub(super) each: Option<Box<Draft<'n>>>,
     /// The step that undoes this one.
     pub(super) compensate: Option<Box<Draft<'n>>>,
+    pub(super) calls: Vec<CallDraft<'n>>,
     /// The names that the step's expressions use.
     pub(super) uses: Vec<Use>,
     /// For a condition with a `goto`, the target step.
@@ -58,6 +60,7 @@ impl<'n> Draft<'n> {
             outputs: Vec::new(),
             each: None,
             compensate: None,
+            calls: Vec::new(),
             uses: Vec::new(),
             goto: None,
             mark: None,
@@ -80,6 +83,7 @@ impl<'n> Draft<'n> {
         let mut inner = Draft::new(self.node, self.id.clone(), self.name.clone(), options);
         std::mem::swap(&mut inner.body, &mut self.body);
         inner.goto = self.goto.take();
+        inner.calls = std::mem::take(&mut self.calls);
         inner
     }
 
@@ -278,6 +282,9 @@ fn read_work<'n>(reader: &mut Reader<'_>, draft: &mut Draft<'n>, form: Form, def
         }
         draft.options.labels.clone_from(&own.labels);
         form::read_body(reader, draft, form, &own);
+        if form == Form::Task {
+            draft.calls = calls::read(reader, draft.node, defaults);
+        }
         own
     });
     reader.growth.add_options(&draft.options);

@@ -18,6 +18,9 @@ use super::{
     source::explicit_needs,
 };
 
+/// The name under which a step in `calls` reads its input.
+pub const CALL_INPUT: &str = "call";
+
 /// A run and the point in that run at which an expression is evaluated.
 pub(super) struct Frame<'a> {
     pub(super) run: &'a Run,
@@ -35,9 +38,12 @@ impl<'a> Frame<'a> {
     pub(super) fn new(family: &'a RunAncestry, level: usize, point: EvalPoint) -> Self {
         let child = level.checked_sub(1).and_then(|child| family.runs[child].parent.as_ref());
         let point = match child.map(|child| child.role) {
-            Some(Role::Item { step, .. } | Role::Round { step, .. } | Role::Step(step)) => {
-                EvalPoint::Step(step)
-            }
+            Some(
+                Role::Item { step, .. }
+                | Role::Round { step, .. }
+                | Role::Step(step)
+                | Role::Call { step, .. },
+            ) => EvalPoint::Step(step),
             Some(Role::Handler(_)) => EvalPoint::Outputs,
             None => point,
         };
@@ -76,12 +82,13 @@ impl<'a> Frame<'a> {
         matches!(self.run.parent.as_ref().map(|parent| parent.role), Some(Role::Handler(_)))
     }
 
-    /// If `child` runs a `foreach` item, returns the names and values of its loop variables.
+    /// If `child` runs a `foreach` item, returns the names and values of its loop variables. A call has its input.
     pub(super) fn item_names(&self, child: &Run) -> Vec<(String, Value)> {
-        let Some(Role::Item { step, index }) = child.parent.as_ref().map(|parent| parent.role) else {
+        let Some(parent) = child.parent.as_ref().filter(|parent| parent.role.is_item_or_call()) else {
             return Vec::new();
         };
-        let value = child.parent.as_ref().and_then(|parent| parent.item.as_ref()).map_or(Value::Null, parsed);
+        let value = parent.item.as_ref().map_or(Value::Null, parsed);
+        let Role::Item { step, index } = parent.role else { return vec![(CALL_INPUT.to_owned(), value)] };
         let StepKind::ForEach { item, index: place, .. } = &self.steps[usize::from(step)].kind else {
             return Vec::new();
         };

@@ -42,6 +42,7 @@ use serde_json::Value;
 pub use convert::{boolean_of, number_of, text_of, whole_number_of};
 pub use error::ExpressionError;
 pub use filter::{awaits, filter};
+pub use frame::CALL_INPUT;
 pub(crate) use paths::leaves_folder;
 pub use scope::{ReadKey, RunAncestry, RunUrl};
 pub use secret::fill_secrets;

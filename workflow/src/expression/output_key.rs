@@ -30,7 +30,10 @@ fn enclosing_ids(family: &RunAncestry) -> Vec<&str> {
     let pairs = family.runs.iter().zip(&family.runs[1..]);
     pairs
         .filter_map(|(child, parent)| match child.parent.as_ref()?.role {
-            Role::Item { step, .. } | Role::Round { step, .. } | Role::Step(step) => {
+            Role::Item { step, .. }
+            | Role::Round { step, .. }
+            | Role::Step(step)
+            | Role::Call { step, .. } => {
                 Some(&*family.definition.block(parent.block).get(usize::from(step))?.id)
             }
             Role::Handler(job) => Some(job.name()),
@@ -46,7 +49,9 @@ fn position(family: &RunAncestry) -> Vec<Value> {
 fn item_or_round(run: &Run) -> Option<Value> {
     let parent = run.parent.as_ref()?;
     match parent.role {
-        Role::Item { index, .. } => Some(json!([index, parent.item.as_ref().map(|item| item.as_str())])),
+        Role::Item { index, .. } | Role::Call { index, .. } => {
+            Some(json!([index, parent.item.as_ref().map(|item| item.as_str())]))
+        }
         // The role's own index also counts attempts, which repeat the same work.
         Role::Round { .. } => Some(run.round()?.index.into()),
         Role::Step(_) | Role::Handler(_) => None,

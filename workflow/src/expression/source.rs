@@ -80,7 +80,8 @@ impl<'s> Search<'s> {
                     .or_else(|| self.in_list(&written["onFailure"], block.on_failure?))
                     .or_else(|| self.in_list(&owner["finally"], block.finally?))
             }
-            _ => None,
+            _ => (step.options.calls.iter())
+                .find_map(|(name, block)| self.in_single(&written["calls"][&**name], *block)),
         };
         found.or_else(|| self.in_single(&written["compensate"], step.compensate?))
     }

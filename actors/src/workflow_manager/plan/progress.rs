@@ -14,7 +14,9 @@ use super::{
         BlockPlace, Gone, LostArtifacts, has_completed_effects, has_workspaces, order_tolerated_failures,
         steps_without_files,
     },
-    reuse::{Start, carried, keeps_items, last_round, reusable_items, size_of, uncached_steps},
+    reuse::{
+        Start, carried, continue_journals, keeps_items, last_round, reusable_items, size_of, uncached_steps,
+    },
 };
 use crate::Archive;
 
@@ -126,7 +128,7 @@ impl Progress {
         start.repeat(spoiled.map(|(step_index, _)| step_index).collect(), steps);
         let mut is_checked = has_jobs && run.parent.is_none();
         // A repeated step may need another workspace that is gone, or an earlier seal.
-        let progress = loop {
+        let mut progress = loop {
             while start.repeat(gone.steps_to_repeat(definition, &carried(run, steps, &start)), steps) {}
             let progress = Progress::before(archive, run, steps, &start, &lost).await?;
             if !start
@@ -141,6 +143,7 @@ impl Progress {
                 return Err(PlanError::RepeatsEffects(steps[usize::from(*place)].id.clone()));
             }
         }
+        continue_journals(run, &start, &mut progress.carried);
         Ok(progress)
     }
 

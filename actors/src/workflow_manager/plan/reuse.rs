@@ -201,6 +201,21 @@ pub fn uncached_steps(run: &Run, steps: &[StepDef], carried: &[(StepIx, Step)]) 
     open.filter(is_anew).map(|(step_index, _)| (step_index, anew())).collect()
 }
 
+/// Lets the functions that a new run executes again go on with their journals, unless `start` repeats their steps.
+pub fn continue_journals(run: &Run, start: &Start, carried: &mut Vec<(StepIx, Step)>) {
+    for (step_index, step) in (0..).zip(&run.steps).filter(|(step_index, _)| !start.anew.contains(step_index))
+    {
+        let Some(journal) = step.journal.as_ref().map(|journal| Box::new(journal.continued())) else {
+            continue;
+        };
+        match carried.iter_mut().find(|(known, _)| *known == step_index) {
+            Some((_, known)) if known.status.is_terminal() => {}
+            Some((_, played)) => played.journal = Some(journal),
+            None => carried.push((step_index, Step { journal: Some(journal), ..Step::pending() })),
+        }
+    }
+}
+
 /// Whether a `foreach` step that runs again can reuse its completed items. False if `start` requires all of
 /// its items to run again.
 pub fn keeps_items(start: &Start, step_index: StepIx) -> bool {

@@ -93,6 +93,19 @@ fn attempts() -> Vec<Operation> {
             .about("Repeat the call to read the answer. To wait without a slot, fail the attempt with `wait=answer`.")
             .body::<crate::questions::AskQuestion>(r#"{"token": $FENCING_TOKEN, "question": {"prompt": "Which region?"}}"#)
             .ok::<crate::questions::QuestionAsked>("The question waits, or has its answer."),
+        post(TASK_JOURNAL, "syncJournal", "Write and read the journal")
+            .about("The libraries call this for [durable functions](/docs/reference/journal).")
+            .body::<crate::journal::SyncJournal>(
+                r#"{"token": $FENCING_TOKEN, "entries": [{"key": "plan#0", "kind": "step", "state": "completed", "value": 7}]}"#,
+            )
+            .fails(&[410])
+            .ok::<crate::journal::JournalPage>("The entries behind `after`."),
+        get(TASK_JOURNAL, "getJournal", "Read the journal")
+            .about("The journal of a step can be read for as long as its run is kept.")
+            .query::<crate::journal::JournalQuery>()
+            .reads()
+            .fails(&[410])
+            .ok::<crate::journal::JournalPage>("One page of entries."),
         post(TASK_LOGS, "appendLogs", "Write to the log")
             .about("Each line of the body is a `LogEntry`.")
             .query::<LogToken>()

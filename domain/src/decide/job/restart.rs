@@ -4,8 +4,7 @@ use alloc::{boxed::Box, format, string::String, vec, vec::Vec};
 
 use crate::{
     Event, FilesAt, JobEvent, Losses, Restart, Role, RunId, Seals, State, StepOutcome, Task, Text, Workspace,
-    decide::run::terminate,
-    state::seal::{Obstacle, step_of},
+    decide::run::terminate, state::seal::Obstacle,
 };
 
 const REASON: &str = "its job starts again";
@@ -36,7 +35,8 @@ fn start_again(state: &State, row: &Workspace, mut restart: Restart) -> Vec<Even
     let children = |run: RunId| state.indexes.children(&run).filter_map(|child| state.runs.get(&child));
     let abandon = |child: RunId| terminate(state, child, &reason).expect("a child in the index is live");
     for &(id, place) in &restart.steps {
-        let inside = children(id).filter(|child| child.parent.as_deref().and_then(step_of) == Some(place));
+        let inside = children(id)
+            .filter(|child| child.parent.as_deref().and_then(|parent| parent.role.step()) == Some(place));
         events.extend(inside.flat_map(|child| abandon(child.id)));
         if state.runs.get(&id).is_some_and(|run| run.steps[usize::from(place)].is_executing()) {
             events.push(Event::StepEnded {

@@ -50,9 +50,11 @@ fn take_back(state: &mut State, id: RunId, places: &[StepIx], items: &[(RunId, S
     let is_gated = (0..).zip(steps.iter().zip(&run.steps)).any(|(place, (def, step))| {
         !places.contains(&place) && def.has_gated(step) && join_of(steps, place).is_none()
     });
+    places.iter().for_each(|place| crate::evolve::journal::discard(state, crate::TaskId::Step(id, *place)));
     state.change_run(id, |run| {
         for &place in places {
-            let old = core::mem::replace(&mut run.steps[usize::from(place)], Step::pending());
+            let mut old = core::mem::replace(&mut run.steps[usize::from(place)], Step::pending());
+            run.steps[usize::from(place)].journal = old.journal.take();
             let rounds = old.block_progress().into_iter().flat_map(|block| block.children(place));
             let items = items.iter().filter(|item| (item.0, item.1) == (id, place)).map(|item| item.2);
             let step = &mut run.steps[usize::from(place)];

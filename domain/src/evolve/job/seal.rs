@@ -9,7 +9,6 @@ use crate::{
     RunStatus, Seals, State, StepDef, StepOutcome, StepWork, Task, TaskId, TaskJob, Text, WorkspaceKey,
     evolve::{idle::wake_with_ancestors, run::step_def, scheduling::refuse, workspace},
     model::checkpoint::Checkpoint,
-    state::seal::step_of,
 };
 
 const TRIES_MAX: u8 = 2;
@@ -91,7 +90,7 @@ pub(super) fn attempt_ended(state: &mut State, task: &Task, ending: Ending<'_>) 
 /// A task that the same workers accept. It has the id of the step in the job's run that contains `task`.
 fn carrier_like(state: &State, task: &Task, key: &WorkspaceKey) -> Option<Box<Task>> {
     let parents = state.runs_around(task).filter_map(|run| run.parent.as_deref());
-    let outer = parents.filter(|parent| parent.run == key.run).map(step_of).next();
+    let outer = parents.filter(|parent| parent.run == key.run).map(|parent| parent.role.step()).next();
     let place = outer.unwrap_or(task.id.step().map(|(_, place)| place))?;
     let action =
         if state.is_agent(task) { task.action.clone() } else { crate::model::job::SEAL_ACTION.into() };
@@ -189,7 +188,7 @@ pub(crate) fn run_created(state: &mut State, create: &CreateRun) {
 pub(super) fn run_ended(state: &mut State, id: RunId) {
     let Some(run) = state.runs.share(&id) else { return };
     // A run with a handler is concluding, so any of its steps stands for all.
-    let outer = run.parent.as_deref().map(|parent| (parent.run, step_of(parent).unwrap_or(0)));
+    let outer = run.parent.as_deref().map(|parent| (parent.run, parent.role.step().unwrap_or(0)));
     let rows = state.runs_within_workflow(&run).flat_map(|run| state.workspace_rows(run.id));
     for key in Vec::from_iter(rows.filter(|row| row.seals().is_some()).map(|row| row.key.clone())) {
         if let Some(seal) = state.seal_in(&key).map(|seal| seal.id).filter(|_| key.run == id) {
@@ -217,7 +216,7 @@ pub(super) fn note_spent_work(state: &mut State, event: &Event) {
     };
     let (run, step) = match event {
         Event::RunEnded { run, status, parent: Some(parent), .. }
-            if *status != RunStatus::Completed && matches!(parent.role, Role::Item { .. }) =>
+            if *status != RunStatus::Completed && parent.role.is_item_or_call() =>
         {
             (state.runs.get(run), None)
         }

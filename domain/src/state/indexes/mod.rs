@@ -460,7 +460,7 @@ impl Indexes {
     }
 
     #[cfg(test)]
-    pub(crate) fn has_wake_up(&self, task: &Task) -> bool {
+    pub(crate) fn has_wake_up(&self, state: &State, task: &Task) -> bool {
         use crate::model::task::WakeUp;
 
         let queued = || self.queues.values().flatten().filter(|(_, id)| *id == task.id).count();
@@ -471,7 +471,10 @@ impl Indexes {
         match task.wake_up() {
             Some(WakeUp::Timer(_)) => entries == 0 && due() == 1,
             Some(WakeUp::Answer) => {
-                entries == 0 && task.id.step().is_some_and(|step| self.approvals.contains(&step))
+                let has_waits =
+                    state.journal_of(task.id).is_some_and(|all| all.open_waits().next().is_some());
+                entries == 0
+                    && (has_waits || task.id.step().is_some_and(|step| self.approvals.contains(&step)))
             }
             Some(WakeUp::Resume) => entries == 0,
             Some(WakeUp::Dependencies) => blocked() == task.waits_for.len() && queued() + running() == 0,

@@ -96,7 +96,11 @@ fn check_run(state: &State, run: &Run, found: &mut Vec<String>) {
     let moves = |status| matches!(status, StepStatus::Evaluating | StepStatus::Running | StepStatus::Waiting);
     let handled = run.handling.as_ref().is_some_and(|handling| handling.current.is_some());
     let is_sealing = state.workspace_rows(id).any(|row| state.seal_in(&row.key).is_some());
-    let waits = is_queued_or_paused(run) || run.finishing || handled || is_sealing;
+    let waits = is_queued_or_paused(run)
+        || run.finishing
+        || handled
+        || is_sealing
+        || run.steps.iter().any(Step::has_live_calls);
     if !waits && !run.steps.iter().any(|step| moves(step.status)) {
         found.push(format!("run {id} is {} and none of its steps moves", run.status.name()));
     }

@@ -20,7 +20,7 @@ impl Property for NothingStuck {
         if let Some(stuck) = state.stuck().first() {
             return Err(stuck.clone());
         }
-        let asleep = state.tasks.iter().find(|(_, task)| !state.indexes.has_wake_up(task));
+        let asleep = state.tasks.iter().find(|(_, task)| !state.indexes.has_wake_up(state, task));
         asleep.map_or(Ok(()), |(id, _)| Err(format!("{id} has not exactly one wake-up")))
     }
 }

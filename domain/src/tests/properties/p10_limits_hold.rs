@@ -93,7 +93,7 @@ impl LimitsHold {
                     self.parallel.insert((parent, step), parallel_max);
                 }
             }
-            Some((_, Role::Step(_) | Role::Handler(_) | Role::Round { .. })) => {}
+            Some((_, Role::Step(_) | Role::Handler(_) | Role::Round { .. } | Role::Call { .. })) => {}
         }
         // A history may reuse the id of a deleted run, so forget the concurrency group of that earlier run.
         self.groups.remove(&create.id);

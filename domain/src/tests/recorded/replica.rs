@@ -42,7 +42,7 @@ impl Replica {
             accounts costs run_costs guesses heads work_items
             foreach_items workflows workflow_versions run_labels debounced schedules workspaces scheduler statuses
             artifacts artifact_holds access_settings tokens secrets outputs dead repositories environments
-            sealed_settings grantees
+            sealed_settings grantees journal_entries journal_users
         }
         let Journal { events, answers } = self.state.journal.clone();
         Fingerprint {

@@ -248,6 +248,7 @@ pub(super) fn task() -> Task {
         placement: None,
         overdue: None,
         time_left: None,
+        journal: None,
         job: None,
         withdrawn_count: 0,
         interruptions: None,

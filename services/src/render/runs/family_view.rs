@@ -21,7 +21,9 @@ pub fn step_id(run: &Run, definition: Option<&Definition>, step_index: StepIx) -
 pub fn role(role: Role, parent: &Run, definition: Option<&Definition>) -> RoleView {
     let step = |step_index| Some(step_id(parent, definition, step_index));
     match role {
-        Role::Item { step: step_index, index } | Role::Round { step: step_index, index } => {
+        Role::Item { step: step_index, index }
+        | Role::Round { step: step_index, index }
+        | Role::Call { step: step_index, index } => {
             RoleView { step: step(step_index), index: Some(index), handler: None }
         }
         Role::Step(step_index) => RoleView { step: step(step_index), ..RoleView::default() },

@@ -49,6 +49,9 @@ impl WaitContext {
     /// Explains why a task is not running.
     pub fn of_task(&self, task: &Task) -> Option<WaitingFor> {
         match task.status {
+            TaskStatus::Blocked if task.awaits_entry() => {
+                Some(reason("journal", "its function waits for a timer, a signal, a call or an answer"))
+            }
             TaskStatus::Blocked if task.is_parked() => Some(reason("approval", UNANSWERED)),
             TaskStatus::Blocked if task.waits_for.is_empty() => {
                 let until = task.run_at.map(time);
@@ -212,7 +215,11 @@ impl WaitContext {
                 {
                     self.of_whole(run)
                 }
-                None => task.and_then(|task| self.of_task(task)),
+                None => (step.journal.as_ref())
+                    .and_then(|journal| {
+                        crate::render::journal::waiting_for(journal, run.status == RunStatus::Paused)
+                    })
+                    .or_else(|| task.and_then(|task| self.of_task(task))),
             },
             StepStatus::Completed
             | StepStatus::Failed

@@ -33,7 +33,7 @@ impl Action<'_> {
 
     /// The items around the step. For a landing, also the rounds of the loops around its own loop.
     async fn places(&self) -> Result<Vec<Value>, Failed> {
-        let items = self.roles.iter().filter(|role| matches!(role, Role::Item { .. }));
+        let items = self.roles.iter().filter(|role| role.is_item_or_call());
         // A run from before numbers keeps the branches that it has.
         if self.git.run_number.is_none() {
             return Ok(items.map(|role| json!(role)).collect());
@@ -72,7 +72,7 @@ impl Action<'_> {
                 outside.fold(name.clone(), |rest, step| rest.replace(&format!("steps.{}.", step.id), ""));
             rest.contains("${{") && CHANGING.iter().any(|word| rest.contains(word))
         };
-        Ok(!self.roles.iter().any(|role| matches!(role, Role::Item { .. }))
+        Ok(!self.roles.iter().any(|role| role.is_item_or_call())
             && names.len() == 1
             && rounds.len() <= usize::from(!names.iter().any(may_change)))
     }
@@ -85,7 +85,7 @@ impl Action<'_> {
 
 fn place_of_item(state: &State, run: &Run) -> Option<Value> {
     let parent = run.parent.as_deref()?;
-    let Role::Item { step, .. } = parent.role else { return None };
+    let (Role::Item { step, .. } | Role::Call { step, .. }) = parent.role else { return None };
     Some(state.item_key(parent).map_or_else(|| json!(parent.role), |key| json!({"step": step, "key": key})))
 }
 

@@ -107,7 +107,8 @@ impl Repositories {
     async fn suffix_of_branches(&self, run: &Arc<Run>) -> Result<String, RepositoryError> {
         let definition = self.cluster.find_definition(run.definition).await?;
         let has_several = |own: Arc<Definition>| {
-            own.all_steps().any(|step| matches!(step.kind, StepKind::ForEach { .. }))
+            own.all_steps()
+                .any(|step| matches!(step.kind, StepKind::ForEach { .. }) || !step.options.calls.is_empty())
                 || own.all_steps().filter(|step| is_loop(step)).count() > 1
         };
         if definition.is_none_or(has_several) {

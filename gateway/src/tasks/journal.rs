@@ -1,0 +1,239 @@
+//! `/tasks/{id}/journal`: an attempt writes and reads its journal, and a person reads it.
+
+use std::{sync::Arc, time::Duration};
+
+use orc_api::{
+    codes,
+    journal::{
+        self as wire, DIGEST_BYTES_MAX, JournalPage, JournalQuery, KEY_BYTES_MAX, SyncJournal,
+        VALUE_BYTES_MAX, WRITTEN_MAX,
+    },
+};
+use orc_domain::{
+    Command, EntryKind, EntryName, EntryState, Failure, JournalCommand, Json, NewEntry, Rejection, TaskId,
+    TaskJournal, Token, WriteJournal,
+};
+use orc_services::secrets::Redaction;
+
+use crate::{
+    Gateway,
+    components::attempts::{readable, redacted_failure},
+    http::{
+        call::Call,
+        problem::Refusal,
+        reply::{Answered, Reply},
+    },
+    render,
+};
+
+const PAGE_ENTRIES_MAX: usize = 1_000;
+const PAGE_BYTES: usize = 1024 * 1024;
+const WAIT_MAX: Duration = Duration::from_secs(30);
+/// A waiting read looks at its journal after each log entry, but not more often than this.
+const LOOK_PAUSE: Duration = Duration::from_millis(5);
+const DURATION_MAX: Duration = Duration::from_hours(100 * 366 * 24);
+
+/// `POST`
+pub async fn sync(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let (task, body): (_, SyncJournal) = (call.task_id()?, call.json()?);
+    let token = Token(body.token);
+    if body.entries.is_empty() {
+        gateway.cluster.read_barrier().await?;
+        gateway.confirm(&call.caller)?;
+        gateway.attempt(&call.caller, task, token)?;
+        await_news(&gateway, task, token, &body).await;
+    } else {
+        // A node that lags would not know the secrets that it must hide.
+        if gateway.cluster.task(&task).is_none_or(|task| !task.is_current(token)) {
+            gateway.cluster.read_barrier().await?;
+        }
+        gateway.attempt(&call.caller, task, token)?;
+        let command = Command::Journal(Box::new(JournalCommand::Write(write(&gateway, &call, task, &body)?)));
+        let outcome = gateway.propose_as(&call.caller, None, command).await?;
+        outcome.result?;
+        gateway.cluster.wait_applied(outcome.rev).await?;
+    }
+    // After the attempt's end, the journal may have been restarted or deleted.
+    let page = page(&gateway, task, &gateway.cluster.journal(task).unwrap_or_default(), body.after).await;
+    if gateway.cluster.task(&task).is_none_or(|task| !task.is_current(token)) {
+        return Err(Rejection::StaleAttempt { task, token }.into());
+    }
+    Ok(Reply::json(&page?))
+}
+
+/// `GET`
+pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
+    let (task, query): (_, JournalQuery) = (call.task_id()?, call.query()?);
+    gateway.await_consistency(&call).await?;
+    let (journal, masks) = match task.step() {
+        Some((run, place)) => {
+            let run = gateway.run(run).await?;
+            let missing = || Refusal::not_found(format!("there is no task {task}"));
+            let journal = run.steps.get(usize::from(place)).ok_or_else(missing)?.journal.clone();
+            (journal, gateway.cluster.masks_of(&run).await?)
+        }
+        None => (gateway.task(task).await?.journal.clone(), Default::default()),
+    };
+    let journal = journal.unwrap_or_default();
+    let mut page = page(&gateway, task, &journal, query.after.unwrap_or(0)).await?;
+    page.open = journal.open_waits().map(|wait| wait.number).collect();
+    masks.hide_in_texts(page.stopping.as_mut());
+    for entry in &mut page.entries {
+        masks.hide_in_json(entry.value.as_mut());
+        masks.hide_in_texts(
+            entry.error.as_mut().map(|error| &mut error.message).into_iter().chain([&mut entry.key]),
+        );
+    }
+    Ok(Reply::json(&page))
+}
+
+async fn await_news(gateway: &Gateway, task: TaskId, token: Token, body: &SyncJournal) {
+    let Some(wait) = body.wait else { return };
+    let cluster = &gateway.cluster;
+    let look = || {
+        let is_current = cluster.task(&task).is_some_and(|task| task.is_current(token));
+        let (length, is_stopping) =
+            cluster.look_at_journal(task, |all| (all.length, all.stopping.is_some())).unzip();
+        (is_current, length.unwrap_or(0) > body.after, is_stopping)
+    };
+    let news = async {
+        let (mut seq, before) = (cluster.last_seq(), look());
+        while before.0 && !before.1 && look() == before {
+            cluster.await_event_after(seq).await;
+            tokio::time::sleep(LOOK_PAUSE).await;
+            seq = cluster.last_seq();
+        }
+    };
+    tokio::time::timeout(Duration::from(wait).min(WAIT_MAX), news).await.ok();
+}
+
+async fn page(
+    gateway: &Gateway,
+    task: TaskId,
+    journal: &TaskJournal,
+    after: u32,
+) -> Result<JournalPage, Refusal> {
+    let keys = Vec::from_iter(journal.keys_after(after).take(PAGE_ENTRIES_MAX));
+    let Some(entries) = gateway.cluster.find_journal_entries(keys.clone(), PAGE_BYTES).await? else {
+        let lost =
+            Refusal::new(codes::JOURNAL_LOST, format!("entries in the journal of {task} have been deleted"));
+        return Err(lost.hint("if its run was deleted during a retry, begin again with `orc runs rerun`"));
+    };
+    let mut page = JournalPage::default();
+    page.entries =
+        keys.iter().zip(entries).map(|(key, entry)| render::journal::entry(task, *key, &entry)).collect();
+    page.length = journal.length;
+    page.stopping = journal.stopping.as_ref().map(|stopping| stopping.reason.to_string());
+    Ok(page)
+}
+
+fn write(gateway: &Gateway, call: &Call, task: TaskId, body: &SyncJournal) -> Result<WriteJournal, Refusal> {
+    if body.entries.len() > WRITTEN_MAX {
+        return Err(Refusal::invalid("/entries", format!("a write has at most {WRITTEN_MAX} entries")));
+    }
+    let (token, mut redaction) = (Token(body.token), gateway.secrets.redaction(Some(task)));
+    let mut entries = Vec::with_capacity(body.entries.len());
+    for (place, given) in body.entries.iter().enumerate() {
+        let invalid = |detail: String| Refusal::invalid(format!("/entries/{place}"), detail);
+        let name = name_of(given, &redaction).map_err(invalid)?;
+        let entry = match content_of(given, &mut redaction) {
+            Ok(entry) => entry,
+            Err(Unfit::Malformed) => {
+                let (kind, state) = (&given.kind, &given.state);
+                return Err(invalid(format!("the entry is no valid `{kind}` with the state `{state}`")));
+            }
+            Err(Unfit::Content(code, why)) => {
+                NewEntry::Known(EntryState::Failed(Failure::new(code, format!("`{}`: {why}", name.key))))
+            }
+        };
+        entries.push((name, entry));
+    }
+    gateway.log_notices(&call.caller, task, token, redaction.notices);
+    let mut dropped = body.drop.clone();
+    dropped.sort_unstable();
+    Ok(WriteJournal { task, token, after: body.after, entries, dropped })
+}
+
+fn name_of(given: &wire::NewEntry, redaction: &Redaction<'_>) -> Result<EntryName, String> {
+    let kind = match given.kind {
+        wire::EntryKind::Step => EntryKind::Step,
+        wire::EntryKind::Race => EntryKind::Race,
+        wire::EntryKind::Sleep => EntryKind::Sleep,
+        wire::EntryKind::Signal => EntryKind::Signal,
+        wire::EntryKind::Call => EntryKind::Call,
+        wire::EntryKind::Ask => EntryKind::Ask,
+        wire::EntryKind::Restart => EntryKind::Restart,
+        wire::EntryKind::Unknown(_) => return Err("the entry has an unknown `kind`".to_owned()),
+    };
+    let name = given.name.as_deref().unwrap_or_default();
+    if given.key.is_empty()
+        || given.key.len().max(name.len()) > KEY_BYTES_MAX
+        || given.digest.len() > DIGEST_BYTES_MAX
+    {
+        return Err(format!(
+            "the entry needs a key of 1 to {KEY_BYTES_MAX} bytes, and a digest of at most {DIGEST_BYTES_MAX}"
+        ));
+    }
+    // A replay would not find a key in which a secret was hidden.
+    if [&*given.key, name].iter().any(|text| redaction.has_secret(text)) {
+        return Err("the entry has a secret in its key or name: give the step another name".to_owned());
+    }
+    let (key, digest) = (given.key.as_str().into(), given.digest.as_str().into());
+    Ok(EntryName { key, kind, digest, begun_after: given.begun_after })
+}
+
+enum Unfit {
+    /// The library is wrong.
+    Malformed,
+    /// The function is wrong, and gets this code and reason as the result.
+    Content(&'static str, String),
+}
+
+fn content_of(given: &wire::NewEntry, redaction: &mut Redaction<'_>) -> Result<NewEntry, Unfit> {
+    use wire::{EntryKind as Kind, EntryState as State};
+    let duration = given.duration.map(|length| Duration::from(length).min(DURATION_MAX));
+    let name = || given.name.as_deref().map(Into::into).ok_or(Unfit::Malformed);
+    Ok(match (&given.kind, &given.state) {
+        (Kind::Step, State::Started) => NewEntry::Known(EntryState::Started),
+        (Kind::Step | Kind::Race | Kind::Restart, State::Completed) => {
+            NewEntry::Known(EntryState::Completed(value_of(given, redaction)?))
+        }
+        (_, State::Failed) => NewEntry::Known(EntryState::Failed(redacted_failure(
+            redaction,
+            given.error.as_ref().ok_or(Unfit::Malformed)?,
+        ))),
+        (_, State::Cancelled) => {
+            let reason = given.error.as_ref().map(|error| redacted_failure(redaction, error).message);
+            NewEntry::Known(EntryState::Cancelled(
+                reason.unwrap_or_else(|| "the function was asked to stop".into()),
+            ))
+        }
+        (Kind::Sleep, State::Waiting) => NewEntry::Sleep(duration.ok_or(Unfit::Malformed)?),
+        (Kind::Signal, State::Waiting) => NewEntry::Signal { name: name()?, timeout: duration },
+        (Kind::Call, State::Waiting) => NewEntry::Call { name: name()?, input: value_of(given, redaction)? },
+        (Kind::Ask, State::Waiting) => {
+            let question = given.question.as_ref().ok_or(Unfit::Malformed)?;
+            let shown = super::questions::shown(question, redaction);
+            NewEntry::Ask {
+                request: shown.map_err(|why| Unfit::Content(codes::INVALID_PAYLOAD, why))?,
+                approvers: question.approvers.iter().map(|name| name.as_str().into()).collect(),
+                self_approval: question.self_approval != Some(false),
+                timeout: super::questions::timeout(question),
+            }
+        }
+        _ => return Err(Unfit::Malformed),
+    })
+}
+
+fn value_of(given: &wire::NewEntry, redaction: &mut Redaction<'_>) -> Result<Json, Unfit> {
+    let json = given.value.as_ref().map_or("null", |value| value.get());
+    if json.len() > VALUE_BYTES_MAX {
+        let why = format!(
+            "its value has {} bytes, and the limit is {VALUE_BYTES_MAX}: store it elsewhere, and return a reference",
+            json.len()
+        );
+        return Err(Unfit::Content("RESULT_TOO_LARGE", why));
+    }
+    let json = readable(json).map_err(|why| Unfit::Content(codes::INVALID_OUTPUT, why))?;
+    Ok(redaction.result(&json, "recorded value"))
+}
