@@ -116,8 +116,14 @@ test('the run of an issue links the issue and its pull request, and hides the me
   await expectAccessible(page, 'agents-run');
 });
 
+test('the run of a plan says what it waits for, although no person has to act', async () => {
+  const page = await open(`runs/${runId}`, {}, '#10 Let customers get refunds', '.orc/plan.yaml');
+  await page.getByTestId('issue').getByText('1 of 4 tasks has landed.').waitFor();
+  expect(await page.getByTestId('issue').innerText()).not.toContain('Needs');
+});
+
 /** With `title`, the run appears as that of an issue. */
-async function open(path: string, options = {}, title?: string): Promise<Page> {
+async function open(path: string, options = {}, title?: string, file = '.orc/issue.yaml'): Promise<Page> {
   const page = await dashboard.open('settings', options);
   await page.route(/\/api\/v1\/agent-work/, (route) => {
     const { pathname, searchParams: query } = new URL(route.request().url());
@@ -131,7 +137,7 @@ async function open(path: string, options = {}, title?: string): Promise<Page> {
   if (title) {
     const git = {
       repo: 'acme/shop',
-      file: '.orc/issue.yaml',
+      file,
       event: 'issue',
       sha: 'f91c737',
       branch: 'main',

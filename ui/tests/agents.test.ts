@@ -1,7 +1,7 @@
 // Transcripts, changes and questions of agents. The tests act as the worker, and pack its files with git and tar.
 
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { afterAll, expect, test } from 'vitest';
 import { eventually } from '../../client/js/tests/support/waiting.js';
@@ -57,6 +57,39 @@ test('a transcript shows each call with its result, and grows while the agent wo
   await expectAccessible(page, 'runs-cost');
 });
 
+test('the export of runs has their costs, and marks a guess', async () => {
+  const { runId, post } = await startAgent();
+  await post('spending', { costUsd: 0.25, model: 'mine', isGuess: true });
+  const page = await dashboard.open('runs');
+  await page.getByRole('cell', { name: '≈ $0.25' }).waitFor();
+  const [file] = await Promise.all([page.waitForEvent('download'), page.getByTestId('export-runs').click()]);
+  const lines = readFileSync(await file.path(), 'utf8').split('\r\n');
+  expect(lines[0]).toMatch(/,costUsd,isCostGuessed$/);
+  expect(lines.find((line) => line.startsWith(runId))).toMatch(/,0\.25,true$/);
+});
+
+test('the tab of the change appears with a change, and says why it cannot show one', async () => {
+  const { runId, store } = await startAgent();
+  await store('report', 'no change\n');
+  const page = await dashboard.open(`runs/${runId}?tab=change`);
+  await page.getByText('No change.').waitFor();
+  const tabs = page.getByRole('navigation', { name: 'Parts of the run' });
+  await tabs.getByRole('link', { name: 'Input and output' }).click();
+  await tabs.getByRole('link', { name: 'Change' }).waitFor({ state: 'detached' });
+
+  const { id } = await store('orc.change', 'no patch\n');
+  await tabs.getByRole('link', { name: 'Change' }).click();
+  await page.getByText('the change cannot be shown').waitFor();
+  await store('orc.change', patchOf({ code: 'a\n' }, { code: 'b\n' }));
+  await page.getByText('1 file +1 −1').waitFor();
+  await page.goto(new URL(`?tab=change&change=${id}`, page.url()).href);
+  await page.getByText('The run no longer has this change.').waitFor();
+
+  const items = [{ id, name: 'orc.change', step: 'code', expired: true }];
+  await page.route(/\/runs\/\w+\/artifacts/, (route) => route.fulfill({ json: { items } }));
+  await page.getByText('This change was deleted').waitFor();
+});
+
 test('an approval shows all 2,000 lines of its change, and its decision carries the digest', async () => {
   const rows = (word: string) => Array.from({ length: 1000 }, (_, row) => `${word} ${row + 1}\n`).join('');
   const runId = await propose(patchOf({ prices: rows('old') }, { prices: rows('new'), logo: '\0' }));
@@ -66,7 +99,9 @@ test('an approval shows all 2,000 lines of its change, and its decision carries 
   await page.getByTestId('review').click();
 
   const subject = page.getByTestId('subject');
-  await subject.getByText('$0.48 (a guess: see orc worker --model-prices)').waitFor();
+  await subject
+    .getByText('$0.48 (a guess: an answer broke off, or orc worker --model-prices lacks a price)')
+    .waitFor();
   await page.getByText(/a guess, because the worker has no price for mine/).waitFor({ state: 'attached' });
   expect(await subject.locator('.diff-line').count()).toBe(2000);
   expect(await subject.innerText()).toMatch(

@@ -47,7 +47,9 @@ export function dollars(usd: number, isGuess?: boolean): string {
     currency: 'USD',
     maximumFractionDigits: usd < 1 ? 4 : 2,
   });
-  return isGuess ? `${amount} (a guess: see orc worker --model-prices)` : amount;
+  return isGuess
+    ? `${amount} (a guess: an answer broke off, or orc worker --model-prices lacks a price)`
+    : amount;
 }
 
 /** Names the characters that have no shape or that reorder text, so that a reviewer sees them. */

@@ -37,11 +37,7 @@ export function KeyFigures({ total }: { total: Group }) {
       percent(merges ? mergesAtFirstReview / merges : undefined),
       `${count(mergesAtFirstReview)} of ${counted(merges, 'merge')}`,
     ],
-    [
-      'Cost',
-      money(costUsd, isCostGuessed),
-      isCostGuessed ? 'A model has no price' : 'With failures and plans',
-    ],
+    ['Cost', money(costUsd, isCostGuessed), isCostGuessed ? 'Includes a guess' : 'With failures and plans'],
     ['Waste', money(wasteUsd), costUsd > 0 && `${percent(wasteUsd / costUsd)} of the cost`],
     ['Rounds', count(total.rounds), causesOf(total)],
   ] as const;

@@ -6,15 +6,27 @@ import { Facts } from '../../kit/Layout';
 import { Status } from '../../kit/Status';
 import type { Report } from '../run/steps';
 import { isPublicReader } from '../runs/permissions';
-import { Issue, PlanLink, PullRequests, Reason } from './work';
+import { Issue, PlanLink, PullRequests, Reason, type Work } from './work';
 
-export function IssueFacts({ run }: { run: Report }) {
+/** The phases in which a step waits although no person has to act. Only the work knows for what. */
+const WAITING_PHASES = ['landing', 'planned'];
+
+/** The work that the run of an issue belongs to. */
+export function useWork(run: Report): Work | undefined {
   const [repo, plan] = [run.git?.repo, Number(run.labels.issue)];
-  const isKnown = Number.isSafeInteger(plan) && plan >= 0 && !isPublicReader(run);
+  const isKnown =
+    run.git?.event === 'issue' && Number.isSafeInteger(plan) && plan >= 0 && !isPublicReader(run);
   // The filter also selects an issue without a plan.
   const query = useQuery('/agent-work', isKnown && { query: { repo, plan, limit: 500 } });
-  const work = query.data?.items.find(({ number, file }) => number === plan && file === run.git?.file);
-  if (!work) return null;
+  return query.data?.items.find(({ number, file }) => number === plan && file === run.git?.file);
+}
+
+/** Whether `IssueFacts` says what the run waits for. */
+export function showsReason(run: Report, work: Work | undefined): boolean {
+  return work?.runId === run.id && Boolean(work.actor || WAITING_PHASES.includes(work.phase));
+}
+
+export function IssueFacts({ run, work }: { run: Report; work: Work }) {
   // The other facts are those of the issue's newest run.
   const isNewest = work.runId === run.id;
   const facts = {
@@ -24,14 +36,14 @@ export function IssueFacts({ run }: { run: Report }) {
       <span class="row">
         <Status status={work.phase} />
         <PlanLink work={work} />
-        <a href={link(['agents'], { repo })}>All work</a>
+        <a href={link(['agents'], { repo: work.repo })}>All work</a>
       </span>
     ),
   };
   return (
     <div class="stack" data-testid="issue">
       <Facts inline facts={facts} />
-      {isNewest && work.actor && (
+      {showsReason(run, work) && (
         <p class="agents-entry">
           <Reason work={work} />
         </p>

@@ -6,6 +6,7 @@ import { link } from '../../app/location';
 import { capitalized, count } from '../../format/text';
 import { Notice, Prose } from '../../kit/Notice';
 import { lookOf } from '../../kit/Status';
+import { shownStatus } from '../tasks/waits';
 import { afterName, headingOf } from './wording';
 import './explain.css';
 
@@ -22,7 +23,7 @@ interface Props {
 }
 
 export function Explanation({ subject, explanation, hrefOf, children }: Props) {
-  const { tone } = lookOf(explanation.status);
+  const { tone } = lookOf(shownStatus(explanation));
   const causes = rootCauses(explanation);
   const hints = new Set([explanation, ...causes].flatMap(({ unblock }) => unblock ?? []));
   const lines = causes.map(({ id, name, summary }) => (

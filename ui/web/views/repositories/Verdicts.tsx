@@ -3,7 +3,7 @@
 import { useQuery } from '../../api/query';
 import type { Api } from '../../api/types';
 import { link, param } from '../../app/location';
-import { words } from '../../format/text';
+import { visible, words } from '../../format/text';
 import { Card } from '../../kit/Layout';
 import { Status } from '../../kit/Status';
 import { type Column, PagedTable } from '../../kit/Table';
@@ -15,7 +15,7 @@ const LOOKS: Record<string, string> = { passed: 'completed', missing: 'failed' }
 type View = Api<'VerdictView'>;
 
 const COLUMNS: Column<View>[] = [
-  { title: 'Name', class: 'name', cell: ({ ref }) => <bdi title={ref}>{shortRef(ref)}</bdi> },
+  { title: 'Name', class: 'wrap', cell: (verdict) => <Name verdict={verdict} /> },
   { title: 'Verdict', cell: (verdict) => <Verdict verdict={verdict} /> },
   { title: 'Commit', cell: ({ sha }) => <Sha sha={sha} /> },
   { title: 'Files', class: 'wrap wide-only', cell: (verdict) => <Files verdict={verdict} /> },
@@ -35,6 +35,15 @@ export function Verdicts({ repo }: { repo: string }) {
         empty="The cluster has not seen a branch yet."
       />
     </Card>
+  );
+}
+
+/** The title of a pull request may be a stranger's text. */
+function Name({ verdict: { ref, title } }: { verdict: View }) {
+  return (
+    <>
+      <bdi title={ref}>{shortRef(ref)}</bdi> {title && <bdi>{visible(title)}</bdi>}
+    </>
   );
 }
 

@@ -4,16 +4,18 @@ import type { ComponentChildren } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { useLive } from '../../api/live';
 import { useLoad } from '../../api/query';
+import { deferred } from '../../app/deferred';
 import { linkHere, param, setParams } from '../../app/location';
 import { CopyId } from '../../kit/Copy';
 import { Card, currentTab, PageHeader, Tabs } from '../../kit/Layout';
 import { isNarrow } from '../../kit/media';
 import { Loaded } from '../../kit/Notice';
-import { IssueFacts } from '../agents/IssueFacts';
+import { IssueFacts, showsReason, useWork } from '../agents/IssueFacts';
 import { Approval } from '../approvals/Approval';
 import { Explanation } from '../explain/Explanation';
 import { LogViewer } from '../logs/LogViewer';
 import { ChangeFacts } from '../repositories/change';
+import { awaitsOnlyHost } from '../tasks/waits';
 import { TranscriptTab } from '../transcript/TranscriptTab';
 import { useAncestry } from './ancestry';
 import { ChildrenTab } from './ChildrenTab';
@@ -25,12 +27,14 @@ import { type LoadedRun, loadRun } from './load';
 import { RunActions } from './RunActions';
 import { RunFacts } from './RunFacts';
 import { GraphTab, StepsTab } from './StepsTab';
-import { itemLabel } from './steps';
+import { itemLabel, type Report } from './steps';
 import { useTabs } from './tabs';
 import './run.css';
 
 /** The events of blocks and items belong to child runs, so they are not on the stream of this run. */
 const ACTIVE_EVERY_MS = 2000;
+
+const loadChangeTab = deferred(() => import('../changes/ChangeTab'));
 
 export function Run({ id }: { id: string }) {
   useLive({ run: id });
@@ -70,21 +74,26 @@ function Body({ run, steps, failed, explanation, approvals }: LoadedRun) {
       </div>
     ),
     transcript: <TranscriptTab run={run} />,
+    change: <DeferredChangeTab run={run} />,
     events: <EventsTab id={run.id} />,
     data: <DataTab run={run} />,
     definition: <DefinitionTab run={run} />,
     children: <ChildrenTab id={run.id} />,
   };
+  const work = useWork(run);
+  // The explanation is vaguer than the work's reason, and it disappears during each look at the host.
+  const isExplained = showsReason(run, work) && explanation && awaitsOnlyHost(explanation);
   const hrefOf = (step: string) => linkHere({ tab: '', step, items: '' });
   return (
     <>
-      {run.git?.event === 'issue' && <IssueFacts run={run} />}
+      {work && <IssueFacts run={run} work={work} />}
       {run.git && <ChangeFacts git={run.git} title={run.title} />}
       <RunFacts run={run} />
       {failed && run.failedStep ? (
         <FailureBanner run={run} step={run.failedStep} href={hrefOf(failed)} hints={explanation?.unblock} />
       ) : (
-        explanation && (
+        explanation &&
+        !isExplained && (
           <Explanation subject="run" explanation={explanation} hrefOf={hrefOf}>
             {run.failedStep && <LastLines {...run.failedStep} />}
           </Explanation>
@@ -101,4 +110,9 @@ function Body({ run, steps, failed, explanation, approvals }: LoadedRun) {
       {content[currentTab(tabs)]}
     </>
   );
+}
+
+function DeferredChangeTab({ run }: { run: Report }) {
+  const code = useLoad([], loadChangeTab, { everyMs: Infinity });
+  return <Loaded query={code}>{({ ChangeTab }) => <ChangeTab run={run} />}</Loaded>;
 }

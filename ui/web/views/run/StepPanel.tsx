@@ -1,5 +1,6 @@
 // Everything about one step: its error, summary, attempts, items, log, input and output.
 
+import { useRef } from 'preact/hooks';
 import { useQuery } from '../../api/query';
 import { may } from '../../api/session';
 import type { Api } from '../../api/types';
@@ -15,6 +16,7 @@ import { withoutCommands } from '../logs/folds';
 import { LogViewer } from '../logs/LogViewer';
 import { attemptsOf } from '../tasks/attempts';
 import { WorkerLink } from '../tasks/links';
+import { awaitsHost } from '../tasks/waits';
 import { Attempts } from './Attempts';
 import { FailedTests, testCounts, testsOf } from './FailedTests';
 import { Items } from './Items';
@@ -89,7 +91,13 @@ function StepActions({ run, steps, row: { path, owner, step } }: Props & { row: 
 
 function StepBody({ owner: run, step, item, isInBanner }: Row & { step: Step; isInBanner: boolean }) {
   const report = useQuery('/runs/{id}/steps/{step}', { path: { id: run.id, step: step.id } });
-  const log = item && step.type === 'parallel' ? { run: run.id } : logOf(run, step, report.data?.taskId);
+  // Before each look at the host, a waiting step is in the queue like a new one. Its log stays in place meanwhile.
+  const hasWaited = useRef(false);
+  hasWaited.current ||= awaitsHost(step);
+  const log =
+    item && step.type === 'parallel'
+      ? { run: run.id }
+      : logOf(run, step, report.data?.taskId, hasWaited.current);
   const tests = testsOf(step);
   const cost = new Map(Object.entries(run.stepCostsUsd ?? {})).get(step.id);
   const failures = tests?.failed ? (
@@ -124,10 +132,11 @@ function StepBody({ owner: run, step, item, isInBanner }: Row & { step: Step; is
 }
 
 /** The log of a reused step belongs to the earlier run, and only its task leads there. */
-function logOf(run: Report, step: Step, task: string | undefined) {
+function logOf(run: Report, step: Step, task: string | undefined, hasWaited: boolean) {
   if (step.isReused) return task && may('read') ? { task } : undefined;
   const hasBegun = step.attempts > 0 || step.items?.total || (step.type === 'block' && step.childRunId);
-  return hasBegun ? { run: run.id, step: step.id } : undefined;
+  // An attempt that ends with a wait is not counted, but its log has the reason.
+  return hasBegun || hasWaited ? { run: run.id, step: step.id } : undefined;
 }
 
 /** Why the step failed, was skipped or waits. */
@@ -169,7 +178,7 @@ function factsOf(step: Step, report: Api<'StepReport'> | undefined) {
     Action: report?.action,
     Started: spans[0] && <Time at={spans[0].from} />,
     'Queue wait': spans[0]?.kind === 'queue' && duration(timeIn(spans, 'queue')),
-    [step.type === 'task' ? 'Run time' : 'Duration']:
+    [step.type === 'task' && !awaitsHost(step) ? 'Run time' : 'Duration']:
       spans.some(({ kind }) => kind === 'work') && duration(timeIn(spans, 'work')),
     Worker: worker && (may('read') ? <WorkerLink id={worker} /> : worker),
     Condition: typeof decision === 'boolean' && String(decision),

@@ -13,6 +13,16 @@ test.each([
   ['is in the queue', { status: 'ready', attempts: 0 }, 'queue 0-100'],
   ['runs', { runningSince: at(30) }, 'queue 0-30, running 30-100'],
   ['waits for a person', { type: 'approval', status: 'waiting', attempts: 0 }, 'waiting 0-100'],
+  [
+    'waits for its landing',
+    { status: 'waiting', attempts: 0, waitingFor: { reason: 'landing' } },
+    'waiting 0-100',
+  ],
+  [
+    'waits for its landing after a failure',
+    { status: 'waiting', waitingFor: { reason: 'landing' }, history: [ended(5, 10, 'EXIT_1')] },
+    'queue 0-5, failed 5-10, waiting 10-100',
+  ],
   ['backs off', { history: [ended(5, 10, 'EXIT_1')] }, 'queue 0-5, failed 5-10, back-off 10-100'],
   [
     'completed in its second attempt',

@@ -1,6 +1,7 @@
 // Divides the time of a step into attempts and the waits before them.
 
 import { attemptsOf } from '../tasks/attempts';
+import { awaitsHost } from '../tasks/waits';
 import type { Step } from './steps';
 
 export interface Span {
@@ -29,7 +30,9 @@ export function spansOf(step: Step, now: number): Span[] {
     else addUntil(startedAt, number === 1 ? 'queue' : 'back-off');
     addUntil(endedAt, 'work', status);
   }
-  if (attempts.length === 0) {
+  if (step.status === 'waiting' && awaitsHost(step)) {
+    addUntil(undefined, 'work', 'waiting');
+  } else if (attempts.length === 0) {
     const isQueued = !repeats && step.type === 'task' && step.attempts === 0 && step.status !== 'completed';
     addUntil(step.endedAt, isQueued ? 'queue' : 'work', isQueued ? undefined : step.status);
   } else if (!step.endedAt && !step.runningSince) {

@@ -2,6 +2,7 @@
 
 import type { Api } from '../../api/types';
 import { count, duration } from '../../format/text';
+import { shownStatus } from '../tasks/waits';
 
 export type Report = Api<'RunReport'>;
 
@@ -22,6 +23,7 @@ export function stepsOf(run: Report): Step[] {
     .flatMap((step) => [step, ...inner.filter(({ id }) => id.startsWith(`${step.id}.`))])
     .map((step) => ({
       ...step,
+      status: shownStatus(step),
       details: details.get(step.id) ?? {},
       runningSince: runningSince.get(step.id),
       isReused: Boolean(step.endedAt && Date.parse(step.endedAt) < Date.parse(run.createdAt)),

@@ -1,6 +1,7 @@
 // The tabs of a run that have something to show.
 
 import { useRef } from 'preact/hooks';
+import { isChange } from '../../api/artifacts';
 import { api } from '../../api/client';
 import { useLoad } from '../../api/query';
 import { param } from '../../app/location';
@@ -31,15 +32,13 @@ export function useTabs(run: Report): Record<string, string> {
   const hasEvents = useFinds(unlessPublic, hasAny('/runs/{id}/events'));
   const hasChildren = useFinds(run, hasAny('/runs/{id}/children'));
   const hasArtifacts = useFinds(unlessPublic, hasAny('/runs/{id}/artifacts'));
-  const hasTranscript = useFinds(hasArtifacts ? run : undefined, async (signal) => {
-    const page = await api.get('/runs/{id}/artifacts', { path, query: { limit: ARTIFACTS_MAX }, signal });
-    return Boolean(page.nextCursor) || page.items.some(({ name }) => attemptOf(name));
-  });
+  const { hasTranscript, hasChange } = useAgentFiles(hasArtifacts ? run : undefined);
   const tabs: [string, string, boolean][] = [
     ['steps', 'Steps', true],
     ['graph', 'Graph and time line', true],
     ['logs', 'Logs', hasLog],
     ['transcript', 'Transcript', hasTranscript],
+    ['change', 'Change', hasChange],
     ['events', 'Events', hasEvents],
     ['data', 'Input and output', hasArtifacts || valuesOf(run).length > 0],
     ['definition', 'Definition', true],
@@ -49,6 +48,19 @@ export function useTabs(run: Report): Record<string, string> {
     id === 'graph' ? !isNarrow.value : hasContent || id === param('tab'),
   );
   return Object.fromEntries(shown.map(([id, label]) => [id, label]));
+}
+
+/** One list answers both questions. Of a longer list, only the tabs read the rest. */
+function useAgentFiles(run: Report | undefined) {
+  const found = useRef({ hasTranscript: false, hasChange: false });
+  const hasBoth = useFinds(run, async (signal) => {
+    const options = { path: { id: run?.id ?? '' }, query: { limit: ARTIFACTS_MAX }, signal };
+    const { items, nextCursor } = await api.get('/runs/{id}/artifacts', options);
+    found.current.hasTranscript ||= items.some(({ name }) => attemptOf(name));
+    found.current.hasChange ||= items.some(isChange);
+    return Boolean(nextCursor) || (found.current.hasTranscript && found.current.hasChange);
+  });
+  return hasBoth ? { hasTranscript: true, hasChange: true } : found.current;
 }
 
 /** Asks until the answer is yes. An error counts as yes, so that the tab can report it. */

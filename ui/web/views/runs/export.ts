@@ -8,7 +8,7 @@ import { loadRuns, type Run, type RunFilter } from './run-list';
 
 const RUNS_MAX = 100_000;
 const FIELDS =
-  'id workflow title status startedBy stepsDone stepsTotal createdAt startedAt endedAt durationMs labels costUsd';
+  'id workflow title status startedBy stepsDone stepsTotal createdAt startedAt endedAt durationMs labels costUsd isCostGuessed';
 
 export async function exportMatching(filter: RunFilter): Promise<void> {
   const runs: Run[] = [];

@@ -136,10 +136,11 @@ async function reread(run: Run): Promise<Run> {
       endedAt,
       steps,
       costUsd = run.costUsd,
+      isCostGuessed = run.isCostGuessed,
     } = await api.get('/runs/{id}', { path: { id: run.id } });
     const stepsDone = steps.filter((step) => [...ENDED, 'skipped'].includes(step.status)).length;
     const progress = { stepsDone, stepsTotal: steps.length };
-    return { ...run, ...progress, status, startedAt, endedAt, costUsd, awaitsWorker: false };
+    return { ...run, ...progress, status, startedAt, endedAt, costUsd, isCostGuessed, awaitsWorker: false };
   } catch (error) {
     // A limited token gets 403 for a run that does not exist.
     const isGone = error instanceof ApiError && [403, 404].includes(error.problem.status ?? 0);

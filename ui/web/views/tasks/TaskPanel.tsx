@@ -15,6 +15,7 @@ import { LogViewer } from '../logs/LogViewer';
 import { attemptsOf } from './attempts';
 import { LinkedLines, WorkerLink } from './links';
 import { TaskActions } from './TaskActions';
+import { awaitsHost, shownStatus } from './waits';
 
 type Task = Api<'TaskView'>;
 
@@ -28,7 +29,7 @@ export function TaskPanel({ id }: { id: string }) {
     <Panel
       label="Task"
       title={task.data?.name ?? 'Task'}
-      status={task.data?.status}
+      status={task.data && shownStatus(task.data)}
       close={linkHere({ task: '', part: '', log: '' })}
     >
       {run && isNotFound(task.error) ? (
@@ -92,7 +93,12 @@ function Details({ task }: { task: Task }) {
 }
 
 function Attempts({ task }: { task: Task }) {
-  if (task.attempts === 0) return <p class="empty">No worker has received this task.</p>;
+  if (task.attempts === 0) {
+    const why = awaitsHost(task)
+      ? 'A wait for the git host is no attempt.'
+      : 'No worker has received this task.';
+    return <p class="empty">{why}</p>;
+  }
   const attempts = attemptsOf({ ...task, runningSince: task.status === 'running' ? task.startedAt : null });
   return (
     <ol class="list" aria-label="Attempts">

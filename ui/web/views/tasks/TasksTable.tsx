@@ -9,6 +9,7 @@ import { type Column, PagedTable } from '../../kit/Table';
 import { Elapsed, Time } from '../../kit/Time';
 import { RunLink } from '../run/RunLink';
 import { taskLink, WorkerLink } from './links';
+import { shownStatus } from './waits';
 
 type Task = Api<'TaskView'>;
 
@@ -34,7 +35,7 @@ export const ACTION_COLUMN: Column<Task> = {
 };
 
 const COLUMNS: Column<Task>[] = [
-  { title: 'Status', cell: (task) => <Status status={task.status} /> },
+  { title: 'Status', cell: (task) => <Status status={shownStatus(task)} /> },
   NAME_COLUMN,
   ACTION_COLUMN,
   { title: 'Priority', class: 'wide-only', cell: (task) => <Priority level={task.priority} /> },

@@ -26,14 +26,17 @@ export function attemptOf(name: string): string | undefined {
 interface TranscriptFile {
   name: string;
   step: string;
-  runId: string;
 }
 
-/** Each round or item of a block is a run of its own, and they are numbered in the order of `all`. */
-export function headingOf({ name, step, runId }: TranscriptFile, all: TranscriptFile[]): string {
-  const runs = [...new Set(all.filter((other) => other.step === step).map((other) => other.runId))];
-  const place = runs.length > 1 ? ` (${runs.indexOf(runId) + 1} of ${runs.length})` : '';
-  return `${step}${place}, attempt ${attemptOf(name)}`;
+/**
+ * All rounds of a step have the same path and the same top-level run, and each counts its attempts from 1. If an
+ * attempt occurs twice, the transcripts of the step are therefore numbered in the order of `all`.
+ */
+export function headingOf(file: TranscriptFile, all: TranscriptFile[]): string {
+  const own = all.filter(({ step }) => step === file.step);
+  const isAmbiguous = new Set(own.map(({ name }) => attemptOf(name))).size < own.length;
+  const place = isAmbiguous ? ` (${own.indexOf(file) + 1} of ${own.length})` : '';
+  return `${file.step}${place}, attempt ${attemptOf(file.name)}`;
 }
 
 /** A result joins its call, because the results of parallel calls arrive in any order. */
