@@ -5,6 +5,8 @@ import { after, before, describe, test } from "node:test";
 
 import { HOSTS } from "./changes/hosts.js";
 import { scope } from "./cluster.js";
+import { refusal } from "./github/server.js";
+import { until } from "./backlogs/backlog.js";
 import { propose, tasksOf, testPlans } from "./backlogs/plans.js";
 import { FILES, planOf, siteOf, startAgent } from "./backlogs/sites.js";
 
@@ -52,5 +54,46 @@ describe("plans", { concurrency: true }, () => {
     const [parent, first, second] = await propose(shared, "Lost", planOf("Lost", "a", "b<a"));
     assert.deepEqual((await tasksOf(shared.site, "Lost")).map((task) => [task.title, task.parent]), [["Lost a", parent], ["Lost b", parent]]);
     assert.deepEqual(shared.site.blockers(second), [first]);
+  });
+
+  describe("sub-issues on GitHub", { concurrency: false }, () => {
+    const shared = {};
+    before(async () => Object.assign(shared, await connect("github", "hub/links")));
+    after(() => assert.deepEqual(shared.site.host.double.violations, []));
+
+    const isLink = ({ path }) => path.endsWith("/sub_issues");
+    const parentsOf = async (name) => (await tasksOf(shared.site, name)).map(({ parent }) => parent);
+    const warningsOf = async (parent) =>
+      (await started).cluster.nodes[0].program.output.split("\n").filter((line) => /WARN.*sub-issue/.test(line) && line.match(`parent\\W+${parent}\\b`));
+    const warns = (parent, reason) => until(`the node warns of ${reason}`, async () => (await warningsOf(parent)).some((line) => reason.test(line)));
+
+    test("a link whose answer is lost or an outage is added once, without a warning", async () => {
+      // The second request repeats the first link, and the third one is for the second task.
+      const faults = [(request, handle) => (handle(request), null), (request, handle) => handle(request), () => refusal(503, "Unavailable")];
+      shared.site.host.double.intercept = (request, handle) => (isLink(request) && faults.length > 0 ? faults.shift()(request, handle) : handle(request));
+      const [parent] = await propose(shared, "Outage", planOf("Outage", "a", "b"));
+      assert.deepEqual([await parentsOf("Outage"), faults, await warningsOf(parent)], [[parent, parent], [], []]);
+    });
+
+    test("a parent with 100 sub-issues gets its plan, and a warning has the reason", async () => {
+      const { double, repository } = shared.site.host;
+      const others = Array.from({ length: 99 }, () => repository.tracker.find(shared.site.open("Older")));
+      double.intercept = (request, handle) => {
+        if (isLink(request)) for (const other of others) other.parent = Number(request.path.split("/").at(-2));
+        return handle(request);
+      };
+      const [parent] = await propose(shared, "Full", planOf("Full", "a", "b"));
+      assert.deepEqual(await parentsOf("Full"), [parent, undefined]);
+      await warns(parent, /more than 100 sub-issues/);
+    });
+
+    for (const [name, status, reason] of [["Denied", 403, "Resource not accessible"], ["Old", 404, "Not Found"]]) {
+      test(`a link that is refused with ${status} stops no plan, and a warning has the reason`, async () => {
+        shared.site.host.double.intercept = (request, handle) => (/\/(sub_issues|parent)$/.test(request.path) ? refusal(status, reason) : handle(request));
+        const [parent] = await propose(shared, name, planOf(name, "a"));
+        assert.deepEqual(await parentsOf(name), [undefined]);
+        await warns(parent, new RegExp(reason));
+      });
+    }
   });
 });

@@ -13,6 +13,7 @@ import { mergeableState, refuseMerge, refuseMethod } from "./protection.js";
 import { post, refusal } from "./server.js";
 
 const COMPARED_FILES_MAX = 300;
+const SUB_ISSUES_MAX = 100;
 /** The id of an issue is not its number. */
 const FIRST_ISSUE_ID = 70_000;
 // The example of a single issue has another shape than the answer.
@@ -122,9 +123,16 @@ export const REPOSITORY_ROUTES = Object.entries({
   }),
   "POST /issues/{issue_number}/sub_issues": ofIssue((repository, issue, { body }) => {
     const child = repository.tracker.find(body.sub_issue_id - FIRST_ISSUE_ID);
-    if (child?.parent) return refusal(422, "Sub issue may only have one parent");
-    return child && issueView(repository, Object.assign(child, { parent: issue.number }));
+    if (!child) return undefined;
+    if (child.parent && !body.replace_parent) return refusal(422, "Sub issue may only have one parent");
+    if (repository.tracker.all().filter(({ parent }) => parent === issue.number).length >= SUB_ISSUES_MAX)
+      return refusal(422, `Parent cannot have more than ${SUB_ISSUES_MAX} sub-issues`);
+    child.parent = issue.number;
+    return issueView(repository, issue);
   }),
+  "GET /issues/{issue_number}/parent": ofIssue((repository, { parent }) =>
+    parent ? issueView(repository, repository.tracker.find(parent)) : refusal(404, "No parent issue found"),
+  ),
   // The double numbers issues and pull requests separately. A number that no issue has names a pull request.
   "GET /issues/{issue_number}/comments": ({ repository: { issues, pulls } }, { issue_number, example }) =>
     ((issues[issue_number - 1] ?? pulls[issue_number - 1]).comments ?? []).map((comment) => textView(example[0], comment)),

@@ -1,6 +1,7 @@
 //! Creates, edits, labels and closes issues.
 
 use orc_internal::git_host::{HostError, NewIssue, Stage};
+use reqwest::StatusCode;
 use serde_json::{Value, json};
 
 use super::{
@@ -16,7 +17,9 @@ impl Repository<'_> {
         let created = created.map_err(|failure| self.explain(Need::Issues, failure))?;
         let number_field = by_host!(self.service, SAVED_DRAFT_FIELDS[0]);
         let number = self.well_formed(field(&created, number_field))?;
-        self.set_parent(number, issue.parent).await?;
+        if self.service == Service::GitHub {
+            self.add_sub_issue(number, &created, issue.parent).await?;
+        }
         Ok(number)
     }
 
@@ -24,18 +27,32 @@ impl Repository<'_> {
         if self.service != Service::GitHub {
             return Ok(());
         }
-        let added = async {
-            let task = self.get(&["issues", &number.to_string()], &[]).await?;
-            let url = self.url(&["issues", &parent.to_string(), "sub_issues"], &[]);
-            self.account.post(url, &json!({"sub_issue_id": task["id"]})).await
+        let task = self.get(&["issues", &number.to_string()], &[]).await;
+        self.add_sub_issue(number, &task.map_err(|failure| self.explain(Need::Issues, failure))?, parent)
+            .await
+    }
+
+    /// `task` is GitHub's description of the issue `number`. Its text names the parent too, so a plan continues
+    /// without a link that GitHub refuses.
+    async fn add_sub_issue(&self, number: u64, task: &Value, parent: u64) -> Result<(), HostError> {
+        let id: u64 = self.well_formed(field(task, "id"))?;
+        let url = self.url(&["issues", &parent.to_string(), "sub_issues"], &[]);
+        let refusal = match self.account.post(url, &json!({"sub_issue_id": id})).await {
+            Ok(_) => return Ok(()),
+            Err(failure) if is_refusal(&failure) => failure,
+            Err(failure) => return Err(self.explain(Need::Issues, failure)),
         };
-        match added.await {
-            Err(failure @ (Failure::Outage(_) | Failure::Limited(_))) => {
-                Err(self.explain(Need::Issues, failure))
-            }
-            // The task has its parent already, or an older server has no sub-issues. The text names the parent too.
-            Ok(_) | Err(Failure::Denied { .. } | Failure::Refused(_)) => Ok(()),
+        // GitHub also refuses a link that an earlier attempt has added.
+        let is_linked = match self.get(&["issues", &number.to_string(), "parent"], &[]).await {
+            Ok(found) => found["number"] == parent && found["repository_url"] == task["repository_url"],
+            Err(failure) if is_refusal(&failure) => false,
+            Err(failure) => return Err(self.explain(Need::Issues, failure)),
+        };
+        if !is_linked {
+            let (repo, reason) = (&self.remote.path, refusal.to_string());
+            tracing::warn!(%repo, issue = number, parent, reason, "GitHub refused to make a task a sub-issue");
         }
+        Ok(())
     }
 
     pub(super) async fn edit_issue(&self, number: u64, title: &str, body: &str) -> Result<(), HostError> {
@@ -76,5 +93,14 @@ impl Repository<'_> {
             }
             sent => sent.map(drop).map_err(|failure| self.explain(Need::Issues, failure)),
         }
+    }
+}
+
+/// Whether a repeated request would get the same answer. A rejected token may be in the middle of a rotation.
+fn is_refusal(failure: &Failure) -> bool {
+    match failure {
+        Failure::Refused(_) => true,
+        Failure::Denied { status, .. } => status.is_client_error() && *status != StatusCode::UNAUTHORIZED,
+        Failure::Outage(_) | Failure::Limited(_) => false,
     }
 }
