@@ -26,7 +26,6 @@ impl Sha256 {
         let hash = self.0.clone().finish();
         #[cfg(not(feature = "tls"))]
         let hash = self.0.clone().finalize();
-        let bytes: &[u8] = hash.as_ref();
-        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(hash)
     }
 }

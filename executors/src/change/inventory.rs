@@ -252,24 +252,22 @@ impl Inventory {
 
     /// Leaves out the times of the files, which an undone edit and a moved workspace do not keep.
     fn hash(&self, files: &[&Path], is_cancelled: &dyn Fn() -> bool) -> Option<String> {
-        let mut hash = Sha256::new();
+        let mut hash = digest_io::IoWrapper(Sha256::new());
         for &path in files {
             let entry = self.listing.entries.get(path).filter(|_| !is_cancelled())?;
-            hash.update([0_u8]);
-            hash.update(path.as_os_str().as_bytes());
+            hash.0.update([0_u8]);
+            hash.0.update(path.as_os_str().as_bytes());
             if entry.kind.is_symlink() {
-                hash.update(b"\0link ");
-                hash.update(self.listing.read_link(path).ok()?.as_bytes());
+                hash.0.update(b"\0link ");
+                hash.0.update(self.listing.read_link(path).ok()?.as_bytes());
             } else {
                 let file = self.listing.open(path).ok()?;
                 let mode = file.metadata().ok()?.permissions().mode() & 0o100;
-                hash.update(format!("\0{mode} {} ", entry.bytes));
-                let mut writer = digest_io::IoWrapper(hash);
-                io::copy(&mut file.take(entry.bytes), &mut writer).ok()?;
-                hash = writer.0;
+                hash.0.update(format!("\0{mode} {} ", entry.bytes));
+                io::copy(&mut file.take(entry.bytes), &mut hash).ok()?;
             }
         }
-        Some(hex::encode(hash.finalize()))
+        Some(hex::encode(hash.0.finalize()))
     }
 }
 

@@ -106,7 +106,7 @@ pub(crate) fn sha256(file: &File, is_cancelled: &dyn Fn() -> bool) -> io::Result
         hash.update(input.buffer());
         input.consume(input.buffer().len());
     }
-    Ok(hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(hex::encode(hash.finish()))
 }
 
 async fn fill(
