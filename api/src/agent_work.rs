@@ -90,7 +90,7 @@ pub struct AgentWork {
     pub rounds: u32,
     /// The cost of all runs in US dollars. That of a plan lacks its tasks.
     pub cost_usd: f64,
-    /// Whether `costUsd` includes a guess for a model without a price.
+    /// Whether `costUsd` includes a guess, for a model without a price or an answer that broke off.
     pub is_cost_guessed: bool,
     /// The part of `costUsd` for unmerged work, and for rounds that changed nothing.
     pub waste_usd: f64,
@@ -157,7 +157,7 @@ pub struct AgentTotals {
     pub merges_at_first_review: u32,
     /// All spending in US dollars, including failures, plans and reviews.
     pub cost_usd: f64,
-    /// Whether `costUsd` includes a guess for a model without a price.
+    /// Whether `costUsd` includes a guess, for a model without a price or an answer that broke off.
     pub is_cost_guessed: bool,
     /// `costUsd` divided by `merges`. Absent without a merge.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -364,7 +364,7 @@ pub struct ListedRun {
     /// What the run's agents have spent, in US dollars. Absent if they spent nothing.
     #[serde(default, rename = "costUsd", skip_serializing_if = "Option::is_none")]
     pub cost_usd: Option<f64>,
-    /// Whether `costUsd` includes a guess for a model without a price. `orc worker --model-prices` adds prices.
+    /// Whether `costUsd` includes a guess, for a model without a price or an answer that broke off.
     #[serde(default, rename = "isCostGuessed", skip_serializing_if = "std::ops::Not::not")]
     pub is_cost_guessed: bool,
 }

@@ -18,8 +18,8 @@ pub struct ReportSpending {
     /// The model that has caused the increase. Send it only after an answer with `runUsd`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub model: Option<String>,
-    /// Whether the increase is a guess, because `model` has no price. Send it only after an answer with
-    /// `marksGuesses`.
+    /// Whether the increase is a guess, because `model` has no price or its answer broke off. Send it only after an
+    /// answer with `marksGuesses`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_guess: bool,
 }
@@ -71,7 +71,7 @@ pub struct Budget {
     pub limit_usd: f64,
     /// The amount that counts towards the limit so far.
     pub spent_usd: f64,
-    /// Whether `spentUsd` includes a guess for a model without a price. `orc worker --model-prices` adds prices.
+    /// Whether `spentUsd` includes a guess, for a model without a price or an answer that broke off.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_cost_guessed: bool,
     /// When the period of a workflow's budget ends. Absent if no period has begun.
@@ -106,7 +106,7 @@ pub struct BudgetAccount {
     pub raised_usd: f64,
     /// The amount that counts towards the limit so far.
     pub spent_usd: f64,
-    /// Whether `spentUsd` includes a guess for a model without a price. `orc worker --model-prices` adds prices.
+    /// Whether `spentUsd` includes a guess, for a model without a price or an answer that broke off.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_cost_guessed: bool,
     /// When the period of a workflow's budget ends. Absent if no period has begun.
@@ -135,16 +135,17 @@ pub struct RaiseBudget {
 pub struct TaskCost {
     /// What all attempts of the task have reported.
     pub cost_usd: f64,
-    /// Whether `costUsd` includes a guess for a model without a price. `orc worker --model-prices` adds prices.
+    /// Whether `costUsd` includes a guess, for a model without a price or an answer that broke off.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_cost_guessed: bool,
 }
 
-/// Explains that the worker has no prices for `models`, and how to add them.
+/// Explains why the cost of `models` may be a guess, and how to add prices.
 #[must_use]
 pub fn guessed_cost_warning(models: &[String]) -> String {
     format!(
-        "the cost is a guess, because the worker has no price for {}: add it with `orc worker --model-prices FILE`",
+        "the cost is a guess, because the worker has no price for {}, or because an answer broke off: the step's log says \
+         which, and `orc worker --model-prices FILE` adds a price",
         models.join(", ")
     )
 }

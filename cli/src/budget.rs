@@ -67,7 +67,11 @@ fn left(row: &BudgetAccount) -> Option<String> {
 
 /// Formats the cost of a run, if it has one.
 pub(crate) fn run_cost(report: &orc_client::wire::RunReport) -> Option<String> {
-    let mark = if report.is_cost_guessed { " (a guess: see `orc worker --model-prices`)" } else { "" };
+    let mark = if report.is_cost_guessed {
+        " (a guess: an answer broke off, or `orc worker --model-prices` lacks a price)"
+    } else {
+        ""
+    };
     Some(format!("{}{mark}", dollars(report.cost_usd?)))
 }
 
@@ -79,7 +83,7 @@ pub(crate) fn cell(usd: f64, is_guessed: bool) -> String {
 pub(crate) fn explain_guesses(out: &Out, has_guess: bool) {
     // A list that follows changes would repeat the note.
     if has_guess && !out.shows_changes() {
-        out.hint("note: the cost of a model without a price is a guess: see `orc worker --model-prices`");
+        out.hint("note: a cost is a guess if a model's answer broke off, or if `orc worker --model-prices` lacks its price");
     }
 }
 

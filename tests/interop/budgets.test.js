@@ -80,12 +80,30 @@ test("the cost of a model without a price is marked as a guess, also for the run
   const { id } = await runToEnd({ sandbox: true, steps: [{ id: "block", steps }] });
   const { warnings, isCostGuessed, guessedSteps } = await cluster.call("GET", `/runs/${id}`);
   assert.deepEqual([isCostGuessed, guessedSteps], [true, ["block", "block.work"]]);
-  assert.match(String(warnings), /a guess, because the worker has no price for mine: .*--model-prices/);
+  assert.match(String(warnings), /a guess, because the worker has no price for mine, .*--model-prices/);
   assert.match(await orc("runs", "get", id), /cost: \$0\.66 \(a guess/);
 
   await cluster.call("POST", "/workflows", { name: "guessing", sandbox: true, steps: [{ ...steps[0], foreach: { items: [1] } }] });
   const parent = await runToEnd({ steps: [{ id: "call", workflow: "guessing" }] });
   assert.match(await orc("runs", "get", parent.id), /cost: \$[\d.]+ \(a guess/);
+});
+
+test("the estimate for a request during which an agent is stopped is marked as a guess", async (t) => {
+  let isAsked = false;
+  const neverAnswer = () => new Promise(() => (isAsked = true));
+  await startAgents(t, "recent", neverAnswer, ["--allow=agent", `--agent=stopped=${CALLER}`]);
+  const runId = await startRun({ sandbox: true, steps: [{ id: "work", agent: { provider: "stopped", prompt: "Work" } }] });
+  await eventually("the model has the request", () => isAsked);
+  await cluster.call("POST", `/runs/${runId}/cancel`, {});
+  const { isCostGuessed, guessedSteps, warnings } = await eventually("the run has a cost", async () => {
+    const run = await cluster.call("GET", `/runs/${runId}`);
+    return run.costUsd > 0 && run;
+  });
+  assert.deepEqual([isCostGuessed, guessedSteps], [true, ["work"]]);
+  assert.match(String(warnings), /an answer broke off/);
+  const log = () => orc("logs", runId);
+  await eventually("the log has the cause", async () => /ended without its usage, so its cost is a guess/.test(await log()));
+  assert.doesNotMatch(await log(), /has no price/);
 });
 
 test("a budget that a guess uses up says so in its question and in its error", async (t) => {
@@ -94,9 +112,9 @@ test("a budget that a guess uses up says so in its question and in its error", a
   const steps = [{ id: "work", agent: { provider: "guesser", prompt: "Work", budget: 0.1 } }];
   const runId = await startRun({ sandbox: true, budget: { onExceeded: "ask" }, steps });
   const { id, request } = await approvalOf(runId);
-  assert.match(request.prompt, /a guess: see `orc worker --model-prices`/);
+  assert.match(request.prompt, /a guess: .*`orc worker --model-prices`/);
   await cluster.call("POST", `/approvals/${id}/reject`, {});
-  assert.match((await cluster.ended(runId)).steps[0].error.message, /includes a guess: see `orc worker --model-prices`/);
+  assert.match((await cluster.ended(runId)).steps[0].error.message, /includes a guess: .*`orc worker --model-prices`/);
 });
 
 test("lists, events and metrics mark a guess, even if it arrives after the end of its run", async () => {

@@ -76,7 +76,7 @@ impl Account {
         Some(to_usd(to_micro_usd(tally.answer.as_ref()?.step_usd).saturating_add(unreported)))
     }
 
-    /// The charged models for which the worker has no price.
+    /// The models whose cost includes a guess.
     pub(super) fn guessed_models(&self) -> Vec<String> {
         self.tally().guessed_models.iter().cloned().collect()
     }
@@ -259,7 +259,11 @@ fn owner(budget: &Budget) -> String {
 }
 
 fn guess_note(budget: &Budget) -> &'static str {
-    if budget.is_cost_guessed { " (its cost includes a guess: see `orc worker --model-prices`)" } else { "" }
+    if budget.is_cost_guessed {
+        " (its cost includes a guess: an answer broke off, or `orc worker --model-prices` lacks a price)"
+    } else {
+        ""
+    }
 }
 
 /// Sends the reports of one attempt. It outlives the attempt until they have arrived.

@@ -106,7 +106,11 @@ impl Answer {
     pub(super) fn with_cost(&self, mut error: TaskError) -> TaskError {
         if let Some(cost) = self.metadata.get("costUsd").and_then(Value::as_f64).filter(|cost| *cost > 0.0) {
             let is_guess = self.metadata.contains_key(GUESSED_MODELS);
-            let mark = if is_guess { ", which is a guess: see the worker's --model-prices" } else { "" };
+            let mark = if is_guess {
+                ", which includes a guess: an answer broke off, or `orc worker --model-prices` lacks a price"
+            } else {
+                ""
+            };
             error.message += &format!(" (this attempt cost {cost:.4} USD{mark})");
         }
         error

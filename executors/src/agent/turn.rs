@@ -190,7 +190,7 @@ fn record_usage(attempt: &Attempt<'_>, cost_usd: Option<f64>, report: &Map<Strin
     }
     let guessed = attempt.account.guessed_models();
     if !guessed.is_empty() {
-        // The proxy has logged this already.
+        // The proxy has logged the cause already.
         attempt.transcript.add(None, Event::Notice { text: orc_api::guessed_cost_warning(&guessed) });
     }
 }

@@ -156,15 +156,17 @@ async fn the_cost_of_an_unknown_model_is_marked_as_a_guess() {
 }
 
 #[tokio::test]
-async fn an_abandoned_answer_is_charged() {
-    for (rest, expected) in [(END, 450), ("", 300)] {
+async fn an_abandoned_answer_is_charged_and_is_a_guess_without_its_end() {
+    for (rest, expected, guesses) in [(END, 450, &[][..]), ("", 300, &["claude-sonnet-4-5"])] {
         let bench = Bench::start(false, false).await;
         let mut agent = bench.send("POST /anthropic/v1/messages", BODY).await;
         let (mut open, _) = bench.answer(START).await;
         read_until(&mut agent, "}}}").await;
         drop(agent);
         open.write_all(rest.as_bytes()).await.unwrap();
+        let spent = Arc::clone(&bench.spent);
         assert_eq!(bench.close().await, expected);
+        assert_eq!(*spent.1.lock().unwrap(), guesses);
     }
 }
 

@@ -110,7 +110,7 @@ fn is_guessed(cluster: &Cluster, task: TaskId) -> bool {
     account.is_some_and(|account| account.balance.has_guess)
 }
 
-/// Names the models without a price that the run or its child runs have paid for.
+/// Names the models whose cost in the run or its child runs includes a guess.
 pub fn cost_warning(cluster: &Cluster, run: RunId) -> Option<String> {
     let mut models: Vec<String> = cluster.guess(&run)?.models.iter().map(ToString::to_string).collect();
     // An agent chooses these names.

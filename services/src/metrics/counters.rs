@@ -67,7 +67,7 @@ impl EventCounters {
             ),
             guessed_cost: make.fractional_counters(
                 "orc_agent_guessed_cost_usd_total",
-                "The part of the agents' cost that is a guess: add prices with `orc worker --model-prices`.",
+                "The part of the agents' cost that is a guess: an answer broke off, or `orc worker --model-prices` lacks a price.",
                 &["workflow", "model"],
             ),
             paying_workflows: LabelValues::default(),

@@ -104,7 +104,7 @@ async function initialFiles() {
 
 /**
  * Two agents are interrupted after they have cost money. One is stopped in a command that never ends, and the other
- * loses its worker while it waits for the model. A stop during a request would add an estimate of that request.
+ * loses its worker while it waits for the model. A stop during a request would add a guess for that request.
  */
 function holdRequests(model) {
   const held = new Set();

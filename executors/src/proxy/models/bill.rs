@@ -75,10 +75,8 @@ impl Bill {
         let Some(cost) = &mut self.cost else { return };
         cost.end(&self.models.prices, &self.model);
         if !cost.usage().is_final() {
-            self.server.log(&format!(
-                "an answer of {} ended without its usage, so its cost is an estimate",
-                self.model
-            ));
+            self.server
+                .log(&format!("an answer of {} ended without its usage, so its cost is a guess", self.model));
         }
         self.models.count(cost.usage().tokens());
         self.charge();
@@ -90,10 +88,13 @@ impl Bill {
             return;
         };
         let (name, micros) = (cost.name_of(&self.model), cost.micros());
-        let is_guess = self.models.prices.of(&name).is_none();
-        if is_guess {
-            self.server.log(&orc_api::guessed_cost_warning(std::slice::from_ref(&name)));
+        let has_price = self.models.prices.of(&name).is_some();
+        if !has_price {
+            self.server.log(&format!(
+                "the cost is a guess, because the worker has no price for {name}: add it with `orc worker --model-prices FILE`"
+            ));
         }
+        let is_guess = !has_price || !cost.usage().is_final();
         self.models.meter.charge(&name, micros - self.charged_micros, is_guess);
         self.charged_micros = micros;
     }

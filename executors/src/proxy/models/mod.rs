@@ -49,7 +49,8 @@ const ABANDONED_GRACE: Duration = Duration::from_secs(2);
 pub(crate) trait Meter: Send + Sync {
     /// Waits until a paid request may start. Fails if a budget is used up.
     fn admit(&self) -> BoxFuture<'_, Result<(), TaskError>>;
-    /// Adds millionths of a US dollar to the attempt's cost. They are a guess if the model has no price.
+    /// Adds millionths of a US dollar to the attempt's cost. They are a guess if the model has no price, or if the
+    /// answer has ended without its usage.
     fn charge(&self, model: &str, micros: u64, is_guess: bool);
 }
 

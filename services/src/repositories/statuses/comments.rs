@@ -487,8 +487,11 @@ fn text_of(status: &Status, question: Option<&Asked>) -> String {
     if let Some(report) = &status.report
         && let Some(cost) = report.cost_usd
     {
-        let note =
-            if report.is_cost_guessed { ", which is a guess: see `orc worker --model-prices`" } else { "" };
+        let note = if report.is_cost_guessed {
+            ", which includes a guess: an answer broke off, or `orc worker --model-prices` lacks a price"
+        } else {
+            ""
+        };
         heading = format!("{heading} has cost ${cost:.2}{note}");
     }
     let text = format!("{HEADING_START}{heading}\n\n{}", as_code(&state_of(status)));
@@ -543,7 +546,7 @@ mod tests {
         });
         let status =
             Status::new("run_1".to_owned(), Some(serde_json::from_str(&report.to_string()).unwrap()));
-        assert!(text_of(&status, None).contains("$1.50, which is a guess: see `orc worker --model-prices`"));
+        assert!(text_of(&status, None).contains("$1.50, which includes a guess: an answer broke off, or"));
     }
 
     #[test]
