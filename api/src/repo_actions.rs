@@ -65,6 +65,9 @@ pub struct RepoActionResult {
     /// Why the action failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<ErrorBody>,
+    /// Whether the previous attempt has begun its wait with the same `error`. The worker does not log it again.
+    #[serde(default, rename = "isRepeated", skip_serializing_if = "std::ops::Not::not")]
+    pub is_repeated: bool,
     /// For `repo.land`, the logs of failed checks by their paths. The worker stores them as the output `logs`.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     pub logs: std::collections::BTreeMap<String, String>,

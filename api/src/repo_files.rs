@@ -78,6 +78,9 @@ pub struct VerdictView {
     /// The full name, such as `refs/heads/main` or `refs/pull/7/head`.
     #[serde(rename = "ref")]
     pub reference: String,
+    /// The title of a pull request, which may be a minute old. Absent if the host has not answered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub title: Option<String>,
     /// The last commit that the cluster has handled.
     pub sha: String,
     /// `passed`, `failed`, `running`, `waiting`, `cancelled`, `skipped` or `none`.

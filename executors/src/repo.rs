@@ -97,7 +97,9 @@ async fn land(
         })?;
         request = Box::pin(fulfil(ctx, client, payload, &order)).await?;
     }
-    Err(paused(ctx, "the branches have moved while the commit was built".to_owned()))
+    let message = "the branches have moved while the commit was built";
+    log_wait(ctx, message);
+    Err(paused(ctx, message.to_owned()))
 }
 
 /// Builds a commit, and returns the request that delivers it.
@@ -160,13 +162,15 @@ async fn build(
 
 /// A stopped attempt finishes its call, so that its output has the result on the host.
 async fn perform(ctx: &TaskCtx, client: &Client, request: &RepoAction) -> Result<Value, TaskError> {
-    let (began, mut is_in_doubt) = (Instant::now(), false);
+    let (began, mut is_in_doubt, mut last_message) = (Instant::now(), false, None);
     if ctx.action() == MERGE {
         ctx.leave(&json!({"merged": null}));
     }
     loop {
         let is_last = ctx.is_cancelled();
-        let (output, error) = match client.artifacts().act_on_repository(ctx.task_id(), request).await {
+        let answer = client.artifacts().act_on_repository(ctx.task_id(), request).await;
+        let is_repeated = answer.as_ref().is_ok_and(|result| result.is_repeated);
+        let (output, error) = match answer {
             Ok(mut result) if !result.pictures.is_empty() => {
                 result.output[PICTURES] = Box::pin(store_pictures(ctx, &result.pictures)).await?;
                 (result.output, result.error)
@@ -187,6 +191,10 @@ async fn perform(ctx: &TaskCtx, client: &Client, request: &RepoAction) -> Result
             MERGE_REFUSED => EXAMINATION_MAX,
             _ => Duration::ZERO,
         };
+        let is_logged = last_message.replace(message.clone()).map_or(is_repeated, |last| last == message);
+        if !is_logged && !is_last && !patience.is_zero() {
+            log_wait(ctx, &message);
+        }
         let is_pending = code == MERGE_REFUSED && retryable == Some(true);
         // The host may still be working on a call whose answer was lost.
         is_in_doubt |= output.is_null();
@@ -199,7 +207,6 @@ async fn perform(ctx: &TaskCtx, client: &Client, request: &RepoAction) -> Result
             }
             return Err(TaskError { retryable: !patience.is_zero(), ..TaskError::new(code, message) });
         }
-        ctx.log_to(&LogStream::System, format!("Waiting for the host: {message}"));
         tokio::select! {
             () = tokio::time::sleep(PAUSE_MIN.max(began.elapsed() / 5)) => {}
             () = ctx.cancelled() => {}
@@ -233,9 +240,12 @@ async fn store_pictures(ctx: &TaskCtx, encoded: &BTreeMap<String, String>) -> Re
     Ok(json!(upload(ctx, PICTURES, &files).await?))
 }
 
+fn log_wait(ctx: &TaskCtx, message: &str) {
+    ctx.log_to(&LogStream::System, format!("Waiting for the host: {message}"));
+}
+
 /// The rules free the slot, and assign the task again without counting this attempt.
 fn paused(ctx: &TaskCtx, message: String) -> TaskError {
-    ctx.log_to(&LogStream::System, format!("Waiting for the host: {message}"));
     ctx.end_without_verdict(orc_api::Ending::wait(orc_api::WaitFor::Wake));
     TaskError::new(MERGE_REFUSED, message).retry_after(PAUSE_MIN)
 }

@@ -14,6 +14,7 @@ pub mod locks;
 pub mod model_key;
 pub mod outside;
 pub mod redaction;
+pub mod shown_status;
 pub mod sign_in;
 pub mod submodules;
 pub mod toolchains;

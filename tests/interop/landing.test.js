@@ -7,6 +7,7 @@ import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 
 import { beforeRequest, HOSTS, MERGE, shareGitea } from "./changes/hosts.js";
+import { pollsOf } from "./changes/polls.js";
 import { eventually, scope, startCluster } from "./cluster.js";
 import { runsOf } from "./gitea/connect.js";
 
@@ -66,7 +67,7 @@ async function polled(pull) {
 }
 
 async function pollCount({ run }) {
-  return (await cluster.request("GET", `/runs/${run}/logs?step=work`)).text.split("Waiting for the host").length;
+  return (await pollsOf(cluster, run)).length;
 }
 
 /** GitLab does not name the commit of an approval. */
@@ -509,10 +510,12 @@ function testNode(host, others) {
   });
 }
 
+/** The API does not show this time. A pause lasts a fifth of the wait so far, and at most a minute. */
 async function endOfPause({ run }) {
   const { childRunId } = await cluster.call("GET", `/runs/${run}/steps/work`);
-  const { waitingFor } = await cluster.call("GET", `/runs/${childRunId}/steps/land`);
-  return Date.parse(waitingFor?.until);
+  const { startedAt, waitingFor } = await cluster.call("GET", `/runs/${childRunId}/steps/land`);
+  const polledAt = Date.parse((await pollsOf(cluster, run)).at(-1)?.at);
+  return waitingFor?.reason === "landing" && polledAt + Math.min((polledAt - Date.parse(startedAt)) / 5, 60_000);
 }
 
 function testGitHub(host) {
@@ -752,6 +755,29 @@ function testTrain(host) {
 }
 
 function testDouble(host) {
+  test("a landing that needs a review is shown as waiting, logs its reason once, and has its title in the verdicts", async () => {
+    const pull = await propose(host, "echo new > patient");
+    const orc = async (...args) => (await cluster.orc(args)).stdout;
+    await waits(pull, UNREVIEWED);
+    await polled(pull);
+    await polled(pull);
+    const { items } = await cluster.call("GET", `/runs/${pull.run}/logs?step=work`);
+    const reasons = items.map(({ text }) => text).filter((text) => text.startsWith("Waiting for the host"));
+    assert.match(reasons.at(-1), UNREVIEWED);
+    assert.deepEqual(reasons.filter((reason, index) => reason === reasons[index - 1]), []);
+
+    // The step is running during each poll.
+    const between = (...args) => until(`${args[1]} shows the wait`, async () => /has not landed yet/.exec(await orc(...args))?.input);
+    const [details, explanation] = [await between("runs", "get", pull.run), await between("runs", "explain", pull.run)];
+    assert.match(details, /waiting +work\.land .*its change has not landed yet/);
+    assert.match(explanation, /a person may have to act/);
+    assert.doesNotMatch(details + explanation, /retrying|by itself/);
+
+    const title = host.kind === "gitlab" ? `Merge ${pull.branch}` : "Amazing new feature";
+    await until("the verdicts have the title", async () => (await orc("repo", "verdicts", host.repository.name)).match(`pull/${pull.number}/head .*${title}`));
+    await land(pull);
+  });
+
   test("the flow passes with required checks and reviews on a moved branch, and lost answers double nothing", async (t) => {
     const [lost, count] = [new Set(), host.pulls().length];
     t.after(() => (host.double.intercept = undefined));

@@ -2,6 +2,7 @@
 //! formats lists of attempts.
 
 use orc_client::wire::{AttemptView, ErrorBody, Explanation};
+use orc_internal::shown_status::shown_status;
 
 use super::{hints::translated, style};
 use crate::{Out, args::values};
@@ -30,7 +31,7 @@ fn write<'e>(
     lines.push(format!(
         "{indent}{}{name}  {}",
         style::bold(&explanation.id),
-        style::status(&explanation.status)
+        style::status(shown_status(&explanation.status, explanation.waiting_for.as_ref()))
     ));
     let summary = summary(explanation, shown);
     let summary = summary.iter().enumerate().map(|(number, line)| match number {

@@ -20,11 +20,14 @@ pub(super) const COLUMNS: [Column<RepoView>; 7] = [
     wide("URL", |repo, _| repo.url.clone()),
 ];
 
-pub(super) const VERDICT_COLUMNS: [Column<VerdictView>; 6] = [
+pub(super) const VERDICT_COLUMNS: [Column<VerdictView>; 7] = [
     text_column("REF", |verdict, _| short_name(&verdict.reference).to_owned()),
     column("VERDICT", |verdict, _| style::status(&verdict.status)),
     column("COMMIT", |verdict, _| short_sha(&verdict.sha)),
     optional_column("TESTED", |verdict, _| short_sha(verdict.tested_sha.as_deref().unwrap_or_default())),
+    optional_column("TITLE", |verdict, _| {
+        crate::output::terminal::visible(verdict.title.as_deref().unwrap_or_default())
+    }),
     text_column("FILES", |verdict, _| {
         let files = verdict.files.iter().map(|file| format!("{} {}", file.file, file.status));
         files.collect::<Vec<_>>().join(", ")

@@ -1,6 +1,7 @@
 //! Formats the details of a run as text: its status, its related runs, and its steps.
 
 use orc_client::wire::{ItemView, RunReport, RunView, StepView};
+use orc_internal::shown_status::shown_status;
 
 use super::{pipeline, start::result_text};
 use crate::{
@@ -10,7 +11,7 @@ use crate::{
 };
 
 const STEP_COLUMNS: [Column<StepView>; 7] = [
-    column("STATUS", |step, _| style::status(step.status.as_str())),
+    column("STATUS", |step, _| style::status(shown_status(step.status.as_str(), step.waiting_for.as_ref()))),
     column("STEP", |step, _| step.id.clone()),
     spare_column("TYPE", |step, _| step.kind.clone()),
     spare_column("ATTEMPTS", |step, _| step.attempts.to_string()),

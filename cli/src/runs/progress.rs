@@ -10,6 +10,7 @@ use std::{
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use orc_client::wire::{RunReport, RunView, StepDetails, StepStatus, StepView};
+use orc_internal::shown_status::shown_status;
 use serde_json::Value;
 
 use super::pipeline;
@@ -166,7 +167,7 @@ impl Progress {
         parts.retain(|part| !part.is_empty());
         let line = format!(
             "{} {name:width$}  {duration:>8}   {}",
-            status_style(step.status.as_str()).glyph(),
+            status_style(shown_status(step.status.as_str(), step.waiting_for.as_ref())).glyph(),
             parts.join(" · ")
         );
         let line = visible(line.trim_end());
@@ -257,7 +258,8 @@ fn detail(step: &StepView) -> String {
         Some(items) => Some(values::items(items)),
         None => step.waiting_for.as_ref().and_then(|waiting| waiting.detail.clone()),
     });
-    parts.extend((step.status != StepStatus::Running).then(|| step.status.to_string()));
+    let status = shown_status(step.status.as_str(), step.waiting_for.as_ref());
+    parts.extend((step.status != StepStatus::Running).then(|| status.to_owned()));
     cut(&parts.join(" · "))
 }
 

@@ -8,6 +8,7 @@ use orc_client::{
     Client, Schedule, TaskStatus,
     wire::{Fairness, Priority, RateLimit, Retry, TaskChanged, TaskScheduled, TaskView, TasksQuery, When},
 };
+use orc_internal::shown_status::shown_status;
 
 use crate::{
     Failure, Global, Out,
@@ -182,7 +183,7 @@ pub struct ListArgs {
 }
 
 const COLUMNS: [Column<TaskView>; 8] = [
-    column("STATUS", |task, _| style::status(task.status.as_str())),
+    column("STATUS", |task, _| status_of(task)),
     ids_column("TASK", |task, _| task.id.clone()),
     text_column("NAME", |task, _| task.name.clone()),
     text_column("ACTION", |task, _| task.action.clone()),
@@ -348,9 +349,13 @@ async fn list(out: &Out, client: &Client, args: &ListArgs) -> Result<(), Failure
     out.page(&page, &COLUMNS, |task| task.id.clone())
 }
 
+fn status_of(task: &TaskView) -> String {
+    style::status(shown_status(task.status.as_str(), task.waiting_for.as_ref()))
+}
+
 fn task_text(out: &Out, task: &TaskView) -> String {
     let mut lines = vec![
-        format!("{}  {}  {}", style::bold(&task.id), task.name, style::status(task.status.as_str())),
+        format!("{}  {}  {}", style::bold(&task.id), task.name, status_of(task)),
         format!("  action {} · priority {} · attempts {}", task.action, task.priority.level(), task.attempts),
         format!("  created {}", values::time(Some(task.created_at), out)),
     ];

@@ -19,6 +19,7 @@ mod restore;
 mod schedules;
 mod statuses;
 mod submodules;
+mod titles;
 mod tracker;
 mod verdicts;
 mod views;
@@ -63,6 +64,8 @@ pub struct Repositories {
     status_locks: Locks,
     listed_files: views::ListedFiles,
     known_verdicts: host_ci::verdicts::KnownVerdicts,
+    known_titles: titles::KnownTitles,
+    last_reasons: actions::LastReasons,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -102,6 +105,8 @@ impl Repositories {
             status_locks: Locks::default(),
             listed_files: views::ListedFiles::default(),
             known_verdicts: host_ci::verdicts::KnownVerdicts::default(),
+            known_titles: titles::KnownTitles::default(),
+            last_reasons: actions::LastReasons::default(),
         })
     }
 

@@ -82,7 +82,13 @@ impl Repositories {
         let mut all = self.cluster.inspect(read).await?;
         let next_cursor = (all.len() > limit).then(|| all[limit - 1].view.reference.clone());
         all.truncate(limit);
-        self.add_host_verdicts(repository, &mut all).await;
+        let number_of = |judged: &Judged| reference::pull_request_number(&judged.view.reference);
+        let numbers: Vec<u64> = all.iter().filter_map(number_of).collect();
+        let (titles, ()) =
+            tokio::join!(self.titles(repository, &numbers), self.add_host_verdicts(repository, &mut all));
+        for judged in &mut all {
+            judged.view.title = number_of(judged).and_then(|number| titles.get(&number)).cloned();
+        }
         let items = all.into_iter().map(|judged| judged.view).collect();
         Ok(Page { items, next_cursor, total: None, total_is_exact: None })
     }

@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 
-import { cluster, log, sent, shareCluster } from "../claude/harness.js";
+import { pollsOf } from "../changes/polls.js";
+import { cluster, sent, shareCluster } from "../claude/harness.js";
 import { eventually, scope } from "../cluster.js";
 import { round, startModel, taskOf } from "./model.js";
 import { CI_STATUS, UNREVIEWED, startAgentWorker, startProject, until } from "./project.js";
@@ -127,7 +128,7 @@ async function start(title) {
 async function staysOpen(runId, { issue, sha }, state) {
   const [tip, requests] = [await project.head(), model.api.requests.length];
   await project.repo.status(sha, CI_STATUS, "success");
-  const polls = async () => (await log(runId, "work")).split("Waiting for the host").length;
+  const polls = async () => (await pollsOf(cluster, runId)).length;
   const earlier = await polls();
   // The first of them may have begun before the caller's action.
   await until("the landing has read the host twice", async () => (await polls()) >= earlier + 2 || (await project.head()) !== tip);

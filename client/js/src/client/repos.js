@@ -43,6 +43,7 @@ import { listItems } from './polling.js';
 /**
  * @typedef {object} Verdict
  * @property {string} ref
+ * @property {string} [title] The title of a pull request.
  * @property {string} sha
  * @property {string} status `passed`, `failed`, `running`, `waiting`, `cancelled`, `skipped` or `none`.
  * @property {string} [reason] Why the status is `none`, and what to do.

@@ -52,6 +52,10 @@ export type RepositorySchedule = {
 };
 export type Verdict = {
     ref: string;
+    /**
+     * The title of a pull request.
+     */
+    title?: string;
     sha: string;
     /**
      * `passed`, `failed`, `running`, `waiting`, `cancelled`, `skipped` or `none`.

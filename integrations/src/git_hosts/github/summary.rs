@@ -1,7 +1,10 @@
 //! The summary of a check: a list of the run's steps in Markdown.
 
 use orc_client::wire::StepView;
-use orc_internal::commit_status::{Status, duration, name, one_line};
+use orc_internal::{
+    commit_status::{Status, duration, name, one_line},
+    shown_status::shown_status,
+};
 
 use crate::markdown::code_span;
 
@@ -24,7 +27,7 @@ fn line(step: &StepView) -> String {
     let mut line = format!(
         "- {}: {}",
         code_span(&one_line(name(step), NAME_LENGTH_MAX)),
-        step.status.to_string().replace('_', " ")
+        shown_status(step.status.as_str(), step.waiting_for.as_ref()).replace('_', " ")
     );
     // The duration of an active step would make every summary differ from the last one.
     if let Some(ms) = step.duration_ms.filter(|_| step.status.is_terminal()) {

@@ -10,6 +10,7 @@ use orc_domain::{
     BlockProgress, ClusterConfig, Component, Definition, ForEachProgress, Group, Interruption, NoVerdict,
     Reassign, Resource, Run, RunId, RunStatus, Share, StepIx, StepStatus, Task, TaskStatus, Work,
 };
+use orc_internal::shown_status;
 
 use super::{approval_view::approvers, family_view::step_id, placement_view};
 use crate::{render::time, replica::Census};
@@ -302,10 +303,10 @@ fn of_wake(task: &Task) -> WaitingFor {
     let detail = match &*task.action {
         LAND => "its change has not landed yet; its log says why",
         PLAN => "the tasks of its plan have not all landed yet; its log says why",
-        _ => return reason("merge", "its merge is not allowed yet; its log says why"),
+        _ => return reason(shown_status::MERGE, "its merge is not allowed yet; its log says why"),
     };
     let on = task.share.iter().map(|share| share.repo.to_string()).collect();
-    WaitingFor { on, ..reason("landing", detail) }
+    WaitingFor { on, ..reason(shown_status::LANDING, detail) }
 }
 
 /// Explains that the cluster does not know whether an attempt has ended.

@@ -10,6 +10,7 @@ mod plan;
 mod pull_request;
 mod readiness;
 mod readiness_view;
+mod reasons;
 mod review;
 mod target;
 mod texts;
@@ -21,12 +22,13 @@ use futures::FutureExt;
 use orc_api::{
     ErrorBody, codes,
     repo_actions::{
-        COMMENT, GET_ISSUE, HOST_UNAVAILABLE, LAND, MERGE, PLAN, PULL_REQUEST, REVIEW, RepoActionResult,
+        COMMENT, GET_ISSUE, HOST_UNAVAILABLE, LAND, MERGE, MERGE_REFUSED, PLAN, PULL_REQUEST, REVIEW,
+        RepoActionResult,
     },
 };
 use orc_domain::{
     Failure, GitEvent, GitOrigin, HostKind, NOT_GRANTED, Repeat, RepositorySettings, Role, Run, RunId, Task,
-    Trust,
+    TaskId, Trust,
 };
 use orc_internal::git_host::{GitHosts, HostError, Remote};
 use serde::de::DeserializeOwned;
@@ -37,6 +39,7 @@ use super::{Repositories, RepositoryError, host_ci::HostCi};
 use crate::{Proposer, render::masks::RunMasks, replica::Cluster, task_logs::TaskLogs};
 pub(super) use land::{commands::is_left_to_agent, reviewers::is_merge_of_queue};
 pub use pull_request::BuiltCommit;
+pub(super) use reasons::LastReasons;
 pub(super) use review::{has_review, trigger_marker};
 pub(super) use texts::inert;
 
@@ -156,6 +159,15 @@ impl Repositories {
             Ok(output) => (output, None),
             Err(Failed { error, output }) => (output, Some(error)),
         };
+        if let Some(error) = result
+            .error
+            .as_ref()
+            .filter(|error| [MERGE_REFUSED, HOST_UNAVAILABLE].contains(&error.code.as_str()))
+        {
+            let is_live = |task: &TaskId| self.cluster.task(task).is_some();
+            result.is_repeated =
+                self.last_reasons.note(task.id, task.withdrawn_count, &error.message, is_live);
+        }
         if let Some(logs) = result.output.get_mut(LOGS) {
             result.logs = serde_json::from_value(logs.take()).unwrap_or_default();
         }
