@@ -1,9 +1,9 @@
 import { path } from './address.js';
-import { listItems } from './polling.js';
+import { listItems, logLines } from './polling.js';
 
 /** @import { ReadOptions, WaitOptions } from './polling.js' */
 /** @import { CallOptions, Transport } from './transport.js' */
-/** @import { Priority, Run, TraceContext, WorkflowDefinition } from './wire.js' */
+/** @import { LogLine, Priority, Run, TraceContext, WorkflowDefinition } from './wire.js' */
 
 /**
  * @typedef {object} StartOptions
@@ -77,6 +77,16 @@ export class Runs {
    */
   list(filter = {}) {
     return listItems(this.#transport, '/runs', filter);
+  }
+
+  /**
+   * Yields the lines that the log has now, oldest first.
+   * @param {string} id
+   * @param {{ step?: string, failed?: boolean, q?: string, tail?: number } & ReadOptions} [filter]
+   * @returns {AsyncGenerator<LogLine, void, void>}
+   */
+  logs(id, filter = {}) {
+    return logLines(this.#transport, path`/runs/${id}/logs`, filter);
   }
 
   /**

@@ -1,9 +1,9 @@
 import { path } from './address.js';
-import { listItems } from './polling.js';
+import { listItems, logLines } from './polling.js';
 
 /** @import { ReadOptions, WaitOptions } from './polling.js' */
 /** @import { CallOptions, Transport } from './transport.js' */
-/** @import { Task, TaskRequest } from './wire.js' */
+/** @import { LogLine, Task, TaskRequest } from './wire.js' */
 
 /** @typedef {{ status?: string[], action?: string, runId?: string, since?: string, q?: string }} TaskFilter */
 
@@ -63,6 +63,16 @@ export class Tasks {
    */
   list(filter = {}) {
     return listItems(this.#transport, '/tasks', filter);
+  }
+
+  /**
+   * Yields the lines that the log has now, oldest first.
+   * @param {string} id
+   * @param {{ q?: string, tail?: number } & ReadOptions} [filter]
+   * @returns {AsyncGenerator<LogLine, void, void>}
+   */
+  logs(id, filter = {}) {
+    return logLines(this.#transport, path`/tasks/${id}/logs`, filter);
   }
 
   /**

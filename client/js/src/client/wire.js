@@ -93,6 +93,16 @@
  * @property {string | null} endedAt
  */
 
+/**
+ * @typedef {object} LogLine
+ * @property {string} at
+ * @property {string} text
+ * @property {string} stream Such as `stdout`, `stderr` or `system`.
+ * @property {number} attempt
+ * @property {string} [taskId]
+ * @property {string} [stepId]
+ */
+
 /** @typedef {{ key: string, value: any, version: number, rev: number, expiresAt?: string }} StateEntry */
 
 /**

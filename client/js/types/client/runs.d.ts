@@ -1,6 +1,6 @@
 import type { ReadOptions, WaitOptions } from './polling.js';
 import type { CallOptions, Transport } from './transport.js';
-import type { Priority, Run, TraceContext, WorkflowDefinition } from './wire.js';
+import type { LogLine, Priority, Run, TraceContext, WorkflowDefinition } from './wire.js';
 export type StartOptions = {
     inputs?: Record<string, unknown>;
     labels?: Record<string, string>;
@@ -28,7 +28,7 @@ export type RunFilter = {
 };
 /** @import { ReadOptions, WaitOptions } from './polling.js' */
 /** @import { CallOptions, Transport } from './transport.js' */
-/** @import { Priority, Run, TraceContext, WorkflowDefinition } from './wire.js' */
+/** @import { LogLine, Priority, Run, TraceContext, WorkflowDefinition } from './wire.js' */
 /**
  * @typedef {object} StartOptions
  * @property {Record<string, unknown>} [inputs]
@@ -82,6 +82,18 @@ export declare class Runs {
      * @returns {AsyncGenerator<Pick<Run, 'id' | 'workflow' | 'status' | 'labels' | 'createdAt'>, void, void>}
      */
     list(filter?: RunFilter & ReadOptions): AsyncGenerator<Pick<Run, 'id' | 'workflow' | 'status' | 'labels' | 'createdAt'>, void, void>;
+    /**
+     * Yields the lines that the log has now, oldest first.
+     * @param {string} id
+     * @param {{ step?: string, failed?: boolean, q?: string, tail?: number } & ReadOptions} [filter]
+     * @returns {AsyncGenerator<LogLine, void, void>}
+     */
+    logs(id: string, filter?: {
+        step?: string;
+        failed?: boolean;
+        q?: string;
+        tail?: number;
+    } & ReadOptions): AsyncGenerator<LogLine, void, void>;
     /**
      * @param {string} id
      * @param {{ reason?: string } & CallOptions} [options]

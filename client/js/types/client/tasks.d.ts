@@ -1,6 +1,6 @@
 import type { ReadOptions, WaitOptions } from './polling.js';
 import type { CallOptions, Transport } from './transport.js';
-import type { Task, TaskRequest } from './wire.js';
+import type { LogLine, Task, TaskRequest } from './wire.js';
 export type TaskFilter = {
     status?: string[];
     action?: string;
@@ -10,7 +10,7 @@ export type TaskFilter = {
 };
 /** @import { ReadOptions, WaitOptions } from './polling.js' */
 /** @import { CallOptions, Transport } from './transport.js' */
-/** @import { Task, TaskRequest } from './wire.js' */
+/** @import { LogLine, Task, TaskRequest } from './wire.js' */
 /** @typedef {{ status?: string[], action?: string, runId?: string, since?: string, q?: string }} TaskFilter */
 /** Units of work for workers. */
 export declare class Tasks {
@@ -49,6 +49,16 @@ export declare class Tasks {
      * @returns {AsyncGenerator<Task, void, void>}
      */
     list(filter?: TaskFilter & ReadOptions): AsyncGenerator<Task, void, void>;
+    /**
+     * Yields the lines that the log has now, oldest first.
+     * @param {string} id
+     * @param {{ q?: string, tail?: number } & ReadOptions} [filter]
+     * @returns {AsyncGenerator<LogLine, void, void>}
+     */
+    logs(id: string, filter?: {
+        q?: string;
+        tail?: number;
+    } & ReadOptions): AsyncGenerator<LogLine, void, void>;
     /**
      * @param {string} id
      * @param {{ reason?: string } & CallOptions} [options]

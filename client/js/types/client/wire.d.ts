@@ -128,6 +128,17 @@ export type Task = {
     startedAt: string | null;
     endedAt: string | null;
 };
+export type LogLine = {
+    at: string;
+    text: string;
+    /**
+     * Such as `stdout`, `stderr` or `system`.
+     */
+    stream: string;
+    attempt: number;
+    taskId?: string;
+    stepId?: string;
+};
 export type StateEntry = {
     key: string;
     value: any;
@@ -281,6 +292,15 @@ export type ClusterStatus = {
  * @property {string} createdAt
  * @property {string | null} startedAt
  * @property {string | null} endedAt
+ */
+/**
+ * @typedef {object} LogLine
+ * @property {string} at
+ * @property {string} text
+ * @property {string} stream Such as `stdout`, `stderr` or `system`.
+ * @property {number} attempt
+ * @property {string} [taskId]
+ * @property {string} [stepId]
  */
 /** @typedef {{ key: string, value: any, version: number, rev: number, expiresAt?: string }} StateEntry */
 /**
