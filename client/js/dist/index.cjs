@@ -295,6 +295,11 @@ var init_time = __esm({
         this.#cancelTimer();
         this.#cancelTimer = after(delay, () => this.#controller.abort(new Error("no answer in time")));
       }
+      /** Aborts the signal now. */
+      abort() {
+        this.release();
+        this.#controller.abort();
+      }
       release() {
         this.#cancelTimer();
         for (const unlink of this.#unlinks) unlink();
@@ -694,14 +699,14 @@ function send({ url, method, headers, body, signal, isUpgrade, isBackground }, a
     const length = body === void 0 ? void 0 : { "content-length": Buffer.byteLength(body) };
     const outgoing = import_node_http.default.request(url, { method, agent, headers: { ...headers, ...length, ...upgrade } });
     let unsent = true;
-    const fail = /* @__PURE__ */ __name((cause) => {
+    const fail2 = /* @__PURE__ */ __name((cause) => {
       const untrusted = Boolean(
         /** @type {TLSSocket | null} */
         outgoing.socket?.authorizationError
       );
       reject(Object.assign(new Error(messageOf(cause), { cause }), { unsent, untrusted }));
     }, "fail");
-    outgoing.on("error", fail);
+    outgoing.on("error", fail2);
     outgoing.on("socket", (socket) => {
       if (isBackground) return void socket.unref();
       unsent = socket.connecting;
@@ -721,10 +726,10 @@ function send({ url, method, headers, body, signal, isUpgrade, isBackground }, a
       const socket = upgrade && acceptUpgrade(upgrade, incoming, connection, head);
       if (socket) return resolve2({ ...describe(incoming), body: [], socket });
       connection.destroy();
-      fail("the answer is not a WebSocket handshake");
+      fail2("the answer is not a WebSocket handshake");
     });
     const forget = onAbort(signal, () => {
-      fail(signal.reason);
+      fail2(signal.reason);
       outgoing.destroy();
     });
     outgoing.once("close", forget);
@@ -785,6 +790,7 @@ __export(index_exports, {
   Client: () => Client,
   ComponentCoordinator: () => ComponentCoordinator,
   ComponentState: () => ComponentState,
+  FunctionTest: () => FunctionTest,
   MessageType: () => MessageType,
   OrcError: () => OrcError,
   OrchestratorFactory: () => OrchestratorFactory,
@@ -792,6 +798,7 @@ __export(index_exports, {
   StateManager: () => StateManager,
   StateOperation: () => StateOperation,
   StateType: () => StateType,
+  StepError: () => StepError,
   StepState: () => StepState,
   SystemOrchestrator: () => SystemOrchestrator,
   TaskError: () => TaskError,
@@ -801,7 +808,13 @@ __export(index_exports, {
   Worker: () => Worker,
   WorkflowManager: () => WorkflowManager,
   WorkflowState: () => WorkflowState,
-  ask: () => ask
+  ask: () => ask,
+  checkFunctions: () => checkFunctions,
+  defineFunction: () => defineFunction,
+  fetchValue: () => fetchValue,
+  setVars: () => setVars,
+  storeValue: () => storeValue,
+  withFlow: () => withFlow
 });
 module.exports = __toCommonJS(index_exports);
 
@@ -862,6 +875,16 @@ async function* listItems(transport, path2, { signal, ...filter }) {
   } while (cursor);
 }
 __name(listItems, "listItems");
+async function* logLines(transport, path2, { signal, tail, ...filter }) {
+  let position = tail === void 0 ? { limit: 5e3 } : { tail };
+  for (; ; ) {
+    const page = await transport.call("GET", path2, { query: { ...filter, ...position }, signal });
+    yield* page.items;
+    if (!page.more) return;
+    position = { limit: 5e3, from: page.next };
+  }
+}
+__name(logLines, "logLines");
 
 // src/client/approvals.js
 var Approvals = class {
@@ -2078,6 +2101,15 @@ var Runs = class {
     return listItems(this.#transport, "/runs", filter);
   }
   /**
+   * Yields the lines that the log has now, oldest first.
+   * @param {string} id
+   * @param {{ step?: string, failed?: boolean, q?: string, tail?: number } & ReadOptions} [filter]
+   * @returns {AsyncGenerator<LogLine, void, void>}
+   */
+  logs(id, filter = {}) {
+    return logLines(this.#transport, path`/runs/${id}/logs`, filter);
+  }
+  /**
    * @param {string} id
    * @param {{ reason?: string } & CallOptions} [options]
    */
@@ -2334,6 +2366,15 @@ var Tasks = class {
     return listItems(this.#transport, "/tasks", filter);
   }
   /**
+   * Yields the lines that the log has now, oldest first.
+   * @param {string} id
+   * @param {{ q?: string, tail?: number } & ReadOptions} [filter]
+   * @returns {AsyncGenerator<LogLine, void, void>}
+   */
+  logs(id, filter = {}) {
+    return logLines(this.#transport, path`/tasks/${id}/logs`, filter);
+  }
+  /**
    * @param {string} id
    * @param {{ reason?: string } & CallOptions} [options]
    */
@@ -2460,77 +2501,8 @@ __name(transportOf, "transportOf");
 // src/orchestrator/index.js
 init_errors();
 
-// src/worker/questions.js
+// src/functions/check.js
 init_errors();
-var ASKER = /* @__PURE__ */ Symbol("asker");
-async function ask(context, question) {
-  const asker = context?.[ASKER];
-  if (!asker) throw usage("ask needs the context of a handler, as in `ask(context, { prompt })`");
-  const request = { body: { token: asker.ref.token, question }, signal: context.signal };
-  const asked = asker.client.request("POST", path`/tasks/${asker.ref.taskId}/questions`, request);
-  asker.sent = Promise.allSettled([asker.sent, asked]);
-  const { answer } = await asked;
-  if (answer) return answer;
-  await asker.sent;
-  const parked = new TaskError("TASK_PARKED", "the task gave up its slot to wait for an answer", {
-    retryable: false
-  });
-  asker.park?.(parked);
-  throw parked;
-}
-__name(ask, "ask");
-
-// src/worker/worker.js
-init_errors();
-init_time();
-
-// src/worker/attempt.js
-init_errors();
-init_time();
-
-// src/worker/heartbeats.js
-init_time();
-var PER_TIMEOUT_MAX = 10;
-var Heartbeats = class {
-  static {
-    __name(this, "Heartbeats");
-  }
-  #outlet;
-  #attempt;
-  #pause;
-  #sentAt = Number.NEGATIVE_INFINITY;
-  /** @type {(() => void) | undefined} */
-  #cancelTimer;
-  /**
-   * @param {Outlet} outlet
-   * @param {AttemptRef} attempt
-   * @param {number} timeout
-   */
-  constructor(outlet, attempt, timeout) {
-    this.#outlet = outlet;
-    this.#attempt = attempt;
-    this.#pause = timeout / PER_TIMEOUT_MAX;
-  }
-  /** An early heartbeat is delayed. If it were dropped, the next one could be too late. */
-  request() {
-    const remaining = this.#sentAt + this.#pause - performance.now();
-    if (remaining <= 0) this.#send();
-    else this.#cancelTimer ??= after(remaining, () => this.#send());
-  }
-  cancel() {
-    this.#cancelTimer?.();
-    this.#cancelTimer = void 0;
-  }
-  #send() {
-    this.cancel();
-    this.#sentAt = performance.now();
-    this.#outlet.send({ type: "heartbeat", attempts: [this.#attempt] });
-    this.#outlet.link?.flush?.();
-  }
-};
-
-// src/worker/log.js
-init_time();
 
 // src/worker/protocol.js
 init_errors();
@@ -2642,7 +2614,2231 @@ function wellFormed(text, lengthMax) {
 }
 __name(wellFormed, "wellFormed");
 
+// src/functions/dry-run.js
+init_time();
+
+// src/functions/execution.js
+init_time();
+
+// src/worker/turns.js
+var TURN_MAX = 10;
+var { setImmediate: setImmediate2 } = globalThis;
+var turnBegan;
+function takeTurn() {
+  return new Promise((resolve2) => {
+    defer(/* @__PURE__ */ __name(function ask2() {
+      if (turnBegan === void 0) {
+        turnBegan = performance.now();
+        defer(() => {
+          turnBegan = void 0;
+        });
+      }
+      if (performance.now() - turnBegan > TURN_MAX) defer(ask2);
+      else resolve2();
+    }, "ask"));
+  });
+}
+__name(takeTurn, "takeTurn");
+function nextTurn() {
+  return new Promise(defer);
+}
+__name(nextTurn, "nextTurn");
+function defer(job) {
+  if (typeof setImmediate2 === "function") return void setImmediate2(job);
+  const { port1, port2 } = new MessageChannel();
+  port1.onmessage = () => {
+    port1.close();
+    job();
+  };
+  port2.postMessage(null);
+}
+__name(defer, "defer");
+
+// src/functions/entries.js
+var VALUE_BYTES_MAX = 256 * 1024;
+var KEY_BYTES_MAX = 512;
+var WRITTEN_MAX = 256;
+var WRITE_BYTES_MAX = 1024 * 1024;
+function isRestart({ kind, state }) {
+  return kind === "restart" && state === "completed";
+}
+__name(isRestart, "isRestart");
+
+// src/functions/keys.js
+function segmentOf(name, identity) {
+  return typeof identity === "number" ? `${quote(name)}#${identity}` : `${quote(name)}[${quote(identity)}]`;
+}
+__name(segmentOf, "segmentOf");
+function prefixOf(fork, position) {
+  return `${fork}/${position}/`;
+}
+__name(prefixOf, "prefixOf");
+function levelsOf(key) {
+  const segments = key.split("/");
+  const levels = [];
+  for (let index = 0, prefix = ""; index < segments.length; index += 2) {
+    const segment2 = segments[index];
+    const position = index + 1 < segments.length ? Number(segments[index + 1]) : void 0;
+    levels.push({ prefix, segment: segment2, position });
+    if (position !== void 0) prefix = prefixOf(prefix + segment2, position);
+  }
+  return levels;
+}
+__name(levelsOf, "levelsOf");
+function quote(text) {
+  return text.toWellFormed().replace(/[%/#[\]]/g, encodeURIComponent);
+}
+__name(quote, "quote");
+
+// src/functions/values.js
+init_errors();
+init_json();
+var UNITS = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5 };
+var ESCAPES = /\\\\|\\ud[89a-f][\da-f]{2}/g;
+var encoder2 = new TextEncoder();
+function throughJson(value, subject, { code = "INVALID_PAYLOAD", isStored = false } = {}) {
+  let json;
+  try {
+    json = writeJson(value) ?? "null";
+  } catch (error) {
+    throw finalError(code, `${subject} has no JSON form: ${messageOf(error)}`);
+  }
+  if (isStored && exceeds(json, VALUE_BYTES_MAX)) {
+    const sizes = `${bytesOf(json)} bytes, and the limit is ${VALUE_BYTES_MAX}`;
+    throw finalError("RESULT_TOO_LARGE", `${subject} has ${sizes}: store it, and pass on a reference`);
+  }
+  return JSON.parse(json.replace(ESCAPES, (found) => found === "\\\\" ? found : "\uFFFD"));
+}
+__name(throughJson, "throughJson");
+function millisOf(duration, subject) {
+  if (typeof duration === "number" && Number.isSafeInteger(Math.ceil(duration)))
+    return Math.max(0, Math.ceil(duration));
+  if (typeof duration === "string" && /^(\d+(\.\d+)? *(ms|[smhd]) *)+$/.test(duration)) {
+    const parts = [...duration.matchAll(/([\d.]+) *(ms|[smhd])/g)];
+    const millis = parts.reduce((sum, [, number, unit]) => sum + Number(number) * UNITS[unit], 0);
+    if (Number.isSafeInteger(Math.round(millis))) return Math.round(millis);
+  }
+  const shown = typeof duration === "string" ? JSON.stringify(duration) : String(duration);
+  throw misuse(`${subject} is ${shown}, but must be milliseconds, or text such as "30s" or "7d"`);
+}
+__name(millisOf, "millisOf");
+function bytesOf(text) {
+  return encoder2.encode(text).length;
+}
+__name(bytesOf, "bytesOf");
+function exceeds(text, bytesMax) {
+  return text.length * 3 > bytesMax && bytesOf(text) > bytesMax;
+}
+__name(exceeds, "exceeds");
+function finalError(code, message) {
+  return new TaskError(code, message, { retryable: false });
+}
+__name(finalError, "finalError");
+function misuse(message) {
+  return finalError("FLOW_MISUSED", message);
+}
+__name(misuse, "misuse");
+var StepError = class extends TaskError {
+  static {
+    __name(this, "StepError");
+  }
+  /**
+   * @param {string} key
+   * @param {{ code: string, message: string }} failure
+   */
+  constructor(key, { code, message }) {
+    super(code, message, { retryable: false });
+    this.name = "StepError";
+    this.key = key;
+  }
+};
+
+// src/functions/branch.js
+var Branch = class {
+  static {
+    __name(this, "Branch");
+  }
+  /** The calls of a stopped branch never settle. */
+  isStopped = false;
+  /** Whether the branch has thrown a cancellation, and may clean up. */
+  hasThrown = false;
+  /** The highest number of an entry whose result the branch or one of its own has got. */
+  lastResult = 0;
+  /** Set when a race is about to stop this branch. */
+  isLosing = false;
+  /** @type {Branch | undefined} */
+  #parent;
+  /** @type {Set<Branch>} */
+  #children = /* @__PURE__ */ new Set();
+  /** @type {Map<string, number>} */
+  #counts = /* @__PURE__ */ new Map();
+  /** The explicit keys that were used. @type {Set<string>} */
+  #used = /* @__PURE__ */ new Set();
+  /** Whether each open call has an explicit key, by its key. @type {Map<string, boolean>} */
+  #open = /* @__PURE__ */ new Map();
+  /** How many open calls await a step, a write or a turn. */
+  #workCount = 0;
+  /** @type {Set<JournalEntry>} */
+  #waits = /* @__PURE__ */ new Set();
+  #hasEnded = false;
+  #onAllClosed = /* @__PURE__ */ __name(() => {
+  }, "#onAllClosed");
+  /** @type {AbortController | undefined} */
+  #controller;
+  /**
+   * @param {Execution} execution
+   * @param {{ parent: Branch, fork: string, position: number }} [origin]
+   */
+  constructor(execution, origin) {
+    this.execution = execution;
+    this.prefix = origin ? prefixOf(origin.fork, origin.position) : "";
+    this.#parent = origin?.parent;
+    this.isStopped = this.#parent?.isStopped ?? false;
+    if (this.#parent) this.#parent.#children.add(this);
+  }
+  /** Aborts when the branch is stopped. */
+  get abortSignal() {
+    this.#controller ??= new AbortController();
+    if (this.isStopped) this.#abort();
+    return this.#controller.signal;
+  }
+  /**
+   * Runs the code of the branch.
+   * @param {(branch: Branch) => unknown} code
+   * @returns {Promise<Result>}
+   */
+  async run(code) {
+    if (this.isStopped) return never();
+    this.#update();
+    let result;
+    try {
+      result = { type: "returned", value: await code(this) };
+    } catch (error) {
+      result = { type: "threw", error };
+      if (this.#open.size > 0 || this.#used.size > 0) await this.#finishCalls();
+    }
+    const [open] = this.#open.keys();
+    if (open)
+      this.refuse(`the code returned before ${open} had ended: await each call, or use \`flow.race\``);
+    if (this.isStopped) return never();
+    this.#hasEnded = true;
+    this.#update();
+    if (this.#parent) this.#parent.#children.delete(this);
+    return result;
+  }
+  /** @param {unknown} [reason] */
+  stop(reason) {
+    if (this.isStopped) return;
+    this.isStopped = true;
+    for (const child of this.#children) child.stop(reason);
+    for (const entry of this.#waits) this.execution.waits.delete(entry);
+    if (this.#parent) this.#parent.#children.delete(this);
+    this.#update();
+    this.#abort(reason);
+  }
+  /**
+   * Ends the task because of a mistake that depends on timing. If the function could catch it, replays would differ.
+   * @param {string} message
+   */
+  refuse(message) {
+    if (!this.isStopped) this.execution.abort(misuse(message));
+    this.stop();
+  }
+  /**
+   * Gives a call its key, and keeps it open while `act` runs.
+   * @template T
+   * @param {Call} call
+   * @param {(key: string, entry: JournalEntry | undefined) => Promise<T>} act
+   * @returns {Promise<T>}
+   */
+  async open(call, act) {
+    const key = this.#keyOf(call);
+    const entry = this.execution.journal.last(key);
+    const { kind, digest } = call;
+    const isKeyed = call.key !== void 0;
+    if (!this.isStopped) this.execution.host.observe?.({ prefix: this.prefix, key, kind, digest, isKeyed });
+    this.#check(key, call, entry);
+    if (this.isStopped) return never();
+    this.#open.set(key, isKeyed);
+    this.#update();
+    try {
+      return await act(key, entry);
+    } finally {
+      if (this.isStopped) await never();
+      this.#open.delete(key);
+      this.#update();
+      if (this.#open.size === 0) this.#onAllClosed();
+    }
+  }
+  /**
+   * Returns the entry that ends a call, or throws its failure. `begin` does the work if nothing is recorded.
+   * @param {Call & { kind: EntryKind }} call
+   * @param {(write: Writer, key: string) => Promise<JournalEntry>} begin
+   */
+  record(call, begin) {
+    return this.open(call, async (key, recorded) => {
+      let entry = recorded ?? await this.#begin(key, call, begin);
+      if (entry.state === "started") {
+        const message = `${key} has effects and was interrupted: check whether they took place`;
+        const error = { code: "OUTCOME_UNKNOWN", message, retryable: false };
+        entry = await this.#writer(key, call, entry.begunAfter)({ state: "failed", error });
+      }
+      if (entry.state === "waiting") entry = await this.#wait(entry);
+      return this.accept(entry);
+    });
+  }
+  /**
+   * Takes note of a result, and throws it if it is a failure.
+   * @param {JournalEntry} entry
+   */
+  accept(entry) {
+    const { number, key, state, error } = entry;
+    this.lastResult = Math.max(this.lastResult, number);
+    this.hasThrown ||= state === "cancelled";
+    if (state === "cancelled")
+      throw new StepError(key, { message: "cancelled", ...error, code: "CANCELLED" });
+    if (state === "completed" || state === "timedOut") return entry;
+    throw new StepError(key, error ?? { code: "INTERNAL", message: `${key} has the state ${state}` });
+  }
+  /**
+   * @param {NewEntry} entry
+   * @param {() => number[]} [drop]
+   * @returns {Promise<JournalEntry>}
+   */
+  write(entry, drop) {
+    const { host, journal } = this.execution;
+    return host.isDry ? never() : this.send(journal.write({ entry, branch: this, drop }));
+  }
+  /**
+   * Awaits a call of the host. Its failure ends the execution.
+   * @template T
+   * @param {Promise<T>} answer
+   */
+  send(answer) {
+    return this.work(
+      answer.catch((error) => {
+        this.execution.abort(error);
+        return never();
+      })
+    );
+  }
+  /**
+   * Keeps the branch busy until the promise settles.
+   * @template T
+   * @param {Promise<T>} promise
+   */
+  async work(promise) {
+    this.#workCount++;
+    this.#update();
+    try {
+      return await promise;
+    } finally {
+      if (this.isStopped) await never();
+      this.#workCount--;
+      this.#update();
+    }
+  }
+  /** Begins no work in a branch that has diverged or lost a race by the end of this turn. */
+  async beforeWork() {
+    await this.work(nextTurn());
+    for (let branch = this; branch; branch = branch.#parent)
+      if (branch.isLosing) await never();
+  }
+  /** @param {Call} call */
+  #keyOf({ name, key }) {
+    if (typeof name !== "string" || name === "")
+      throw misuse(`the first argument is a ${typeof name}, but must be the name of the step`);
+    if (key !== void 0 && typeof key !== "string")
+      throw misuse(`the key of ${name} is a ${typeof key}, but must be text`);
+    const count = this.#counts.get(name) ?? 0;
+    const path2 = this.prefix + segmentOf(name, key ?? count);
+    if (exceeds(path2, KEY_BYTES_MAX))
+      throw misuse(`the key ${path2} has more than ${KEY_BYTES_MAX} bytes: shorten its names`);
+    if (key === void 0) this.#counts.set(name, count + 1);
+    return path2;
+  }
+  /**
+   * Ends the execution if a call must not happen.
+   * @param {string} key
+   * @param {Call} call
+   * @param {JournalEntry | undefined} entry
+   */
+  #check(key, call, entry) {
+    if (this.isStopped) return;
+    if (this.#hasEnded) return this.refuse(`${key} uses the flow of a branch that has ended`);
+    const [other] = this.#open;
+    if (other && !(other[1] && call.key !== void 0)) {
+      const remedy = "await one call after the other, use the flow of a branch of `flow.all`, or give both a `key`";
+      return this.refuse(`${key} began while ${other[0]} was open: ${remedy}`);
+    }
+    if (this.#used.has(key)) return this.refuse(`${key} was used before: give each call a key of its own`);
+    if (call.key !== void 0) this.#used.add(key);
+    if (!entry) return;
+    if (entry.kind !== call.kind)
+      this.diverge(key, `was recorded as a ${entry.kind}, but is now a ${call.kind}`);
+    else if ((entry.digest ?? "") !== (call.digest ?? ""))
+      this.diverge(key, "was recorded with other arguments");
+  }
+  /**
+   * @param {string} key
+   * @param {string} difference
+   */
+  diverge(key, difference) {
+    const message = `${key} ${difference}: restore the code or rename the step, and resume the run`;
+    this.execution.end({ type: "diverged", key, message });
+  }
+  /**
+   * @param {string} key
+   * @param {Call & { kind: EntryKind }} call
+   * @param {(write: Writer, key: string) => Promise<JournalEntry>} begin
+   */
+  async #begin(key, call, begin) {
+    const { host, journal } = this.execution;
+    if (host.isDry) return never();
+    const write = this.#writer(key, call, journal.seen);
+    if (call.kind === "step") await this.beforeWork();
+    if (journal.stopping === void 0 || this.hasThrown || call.ignoresStop) return begin(write, key);
+    return write({ state: "cancelled", error: { code: "CANCELLED", message: journal.stopping } });
+  }
+  /**
+   * @param {string} key
+   * @param {Call & { kind: EntryKind }} call
+   * @param {number} begunAfter
+   * @returns {Writer}
+   */
+  #writer(key, { kind, digest }, begunAfter) {
+    return (content) => this.write({ key, kind, digest, begunAfter, ...content });
+  }
+  /** @param {JournalEntry} waiting */
+  async #wait(waiting) {
+    const { journal, waits } = this.execution;
+    if (this.isStopped) return never();
+    for (const set of [this.#waits, waits]) set.add(waiting);
+    this.#update();
+    const entry = await journal.endOf(waiting.key);
+    for (const set of [this.#waits, waits]) set.delete(waiting);
+    return entry;
+  }
+  /** As after a fork, an error leaves the branch only when the overlapping calls, and those that follow them, have ended. */
+  async #finishCalls() {
+    do {
+      if (this.#open.size > 0)
+        await new Promise((resolve2) => {
+          this.#onAllClosed = () => resolve2(void 0);
+        });
+      await this.work(nextTurn());
+    } while (this.#open.size > 0);
+  }
+  #update() {
+    const { execution } = this;
+    const isLive = !this.isStopped && !this.#hasEnded;
+    if (isLive && (this.#open.size === 0 || this.#workCount > 0)) execution.busy.add(this);
+    else execution.busy.delete(this);
+    execution.scheduleReview();
+  }
+  /** @param {unknown} [reason] */
+  #abort(reason) {
+    this.#controller?.abort(
+      reason ?? finalError("CANCELLED", "the result of this branch is no longer needed")
+    );
+  }
+};
+function never() {
+  return new Promise(() => {
+  });
+}
+__name(never, "never");
+
+// src/functions/flow.js
+init_json();
+
+// src/functions/digest.js
+var PRIMES = primes(64);
+var INITIAL_STATE = Int32Array.from(PRIMES.slice(0, 8), (prime) => fractionOfRoot(prime, 2n));
+var ROUND_CONSTANTS = Int32Array.from(PRIMES, (prime) => fractionOfRoot(prime, 3n));
+var encoder3 = new TextEncoder();
+var schedule = new Int32Array(64);
+function digestOf(value) {
+  const text = encoder3.encode(sortedJson(value));
+  const padded = new Uint8Array(Math.ceil((text.length + 9) / 64) * 64);
+  padded.set(text);
+  padded[text.length] = 128;
+  const view = new DataView(padded.buffer);
+  view.setBigUint64(padded.length - 8, BigInt(text.length * 8));
+  const state = INITIAL_STATE.slice();
+  for (let offset = 0; offset < padded.length; offset += 64) compress(state, view, offset);
+  return Array.from(state.subarray(0, 4), (word) => (word >>> 0).toString(16).padStart(8, "0")).join("");
+}
+__name(digestOf, "digestOf");
+function sortedJson(value) {
+  if (typeof value !== "object" || value === null) return JSON.stringify(value);
+  if (Array.isArray(value)) return `[${value.map(sortedJson).join(",")}]`;
+  const field = /* @__PURE__ */ __name((key) => `${JSON.stringify(key)}:${sortedJson(value[key])}`, "field");
+  return `{${Object.keys(value).sort().map(field).join(",")}}`;
+}
+__name(sortedJson, "sortedJson");
+function compress(state, view, offset) {
+  for (let index = 0; index < 16; index++) schedule[index] = view.getInt32(offset + index * 4);
+  for (let index = 16; index < 64; index++) {
+    const far = schedule[index - 15];
+    const near = schedule[index - 2];
+    const mixedFar = rotate(far, 7) ^ rotate(far, 18) ^ far >>> 3;
+    const mixedNear = rotate(near, 17) ^ rotate(near, 19) ^ near >>> 10;
+    schedule[index] = schedule[index - 16] + mixedFar + schedule[index - 7] + mixedNear;
+  }
+  let [a, b, c, d, e, f, g, h] = state;
+  for (let index = 0; index < 64; index++) {
+    const choice = (rotate(e, 6) ^ rotate(e, 11) ^ rotate(e, 25)) + (e & f ^ ~e & g);
+    const majority = (rotate(a, 2) ^ rotate(a, 13) ^ rotate(a, 22)) + (a & b ^ a & c ^ b & c);
+    const sum = h + choice + ROUND_CONSTANTS[index] + schedule[index];
+    h = g;
+    g = f;
+    f = e;
+    e = d + sum | 0;
+    d = c;
+    c = b;
+    b = a;
+    a = sum + majority | 0;
+  }
+  for (const [index, word] of [a, b, c, d, e, f, g, h].entries()) state[index] += word;
+}
+__name(compress, "compress");
+function rotate(word, bits) {
+  return word >>> bits | word << 32 - bits;
+}
+__name(rotate, "rotate");
+function primes(count) {
+  const found = [];
+  for (let number = 2; found.length < count; number++)
+    if (found.every((prime) => number % prime !== 0)) found.push(number);
+  return found;
+}
+__name(primes, "primes");
+function fractionOfRoot(number, degree) {
+  const scaled = BigInt(number) << 32n * degree;
+  let root = 0n;
+  for (let bit = 1n << 35n; bit > 0n; bit >>= 1n) if ((root | bit) ** degree <= scaled) root |= bit;
+  return Number(BigInt.asIntN(32, root));
+}
+__name(fractionOfRoot, "fractionOfRoot");
+
+// src/functions/forks.js
+function runAll(parent, { name, key, codes }, concurrency) {
+  return parent.open({ name, key, kind: "fork" }, async (fork) => {
+    const { hasThrown } = parent;
+    const results = new Array(codes.length);
+    let next = 0;
+    const runLane = /* @__PURE__ */ __name(async () => {
+      while (next < codes.length) {
+        const position = next++;
+        const branch = branchOf(parent, fork, position, hasThrown);
+        results[position] = await branch.run(codes[position]);
+        join3(parent, branch);
+      }
+    }, "runLane");
+    await Promise.all(Array.from({ length: Math.min(concurrency, codes.length) }, runLane));
+    return results.map(unwrap);
+  });
+}
+__name(runAll, "runAll");
+function runRace(parent, { name, key, codes }) {
+  return parent.open({ name, key, kind: "race" }, async (fork, recorded) => {
+    if (!recorded) return decide(parent, fork, codes);
+    const position = parent.accept(recorded).value ?? 0;
+    if (position >= codes.length) {
+      parent.diverge(fork, `was won by branch ${position}, which it no longer has`);
+      return never();
+    }
+    const winner = branchOf(parent, fork, position, parent.hasThrown);
+    const result = await winner.run(codes[position]);
+    join3(parent, winner);
+    return { position, value: unwrap(result) };
+  });
+}
+__name(runRace, "runRace");
+async function decide(parent, key, codes) {
+  const { journal } = parent.execution;
+  const begunAfter = journal.seen;
+  const branches = codes.map((_, position2) => branchOf(parent, key, position2, parent.hasThrown));
+  const ended = [];
+  const run = /* @__PURE__ */ __name(async (code, position2) => {
+    const result2 = await branches[position2].run(code);
+    ended.push({ position: position2, result: result2 });
+  }, "run");
+  await Promise.race(codes.map(run));
+  for (const branch of branches) branch.isLosing = true;
+  await parent.work(nextTurn());
+  const rank = /* @__PURE__ */ __name((position2) => branches[position2].lastResult, "rank");
+  ended.sort((one, other) => rank(one.position) - rank(other.position) || one.position - other.position);
+  const [{ position, result }] = ended;
+  const losers = branches.toSpliced(position, 1);
+  for (const loser of losers) loser.stop();
+  const drop = /* @__PURE__ */ __name(() => losers.flatMap(({ prefix }) => journal.waitsBelow(prefix)), "drop");
+  parent.accept(
+    await parent.write({ key, kind: "race", state: "completed", begunAfter, value: position }, drop)
+  );
+  join3(parent, branches[position]);
+  return { position, value: unwrap(result) };
+}
+__name(decide, "decide");
+function branchOf(parent, fork, position, hasThrown) {
+  return Object.assign(new Branch(parent.execution, { parent, fork, position }), { hasThrown });
+}
+__name(branchOf, "branchOf");
+function join3(parent, branch) {
+  parent.hasThrown ||= branch.hasThrown;
+  parent.lastResult = Math.max(parent.lastResult, branch.lastResult);
+}
+__name(join3, "join");
+function unwrap(result) {
+  if (result.type === "threw") throw result.error;
+  return result.value;
+}
+__name(unwrap, "unwrap");
+
+// src/functions/step.js
+init_errors();
+async function runStep(branch, { name, work, args }, options) {
+  if (typeof work !== "function")
+    throw misuse(`the step ${name} needs a function, as in \`flow.step(name, send, [user])\``);
+  const policy = policyOf(name, options);
+  const digest = args.length > 0 ? digestOf(throughJson(args, `the list of arguments of ${name}`)) : void 0;
+  const entry = await branch.record({ name, kind: "step", key: options.key, digest }, async (write, key) => {
+    if (options.effects) {
+      const started = await write({ state: "started" });
+      if (started.state !== "started") return started;
+    }
+    return write(await attemptAll(branch, key, async () => work(...args), policy));
+  });
+  return entry.value ?? null;
+}
+__name(runStep, "runStep");
+async function attemptAll(branch, key, work, policy) {
+  const { host, steps } = branch.execution;
+  for (let attempt = 1; ; attempt++) {
+    const running = work();
+    steps.add(running);
+    try {
+      const result = await branch.work(running.finally(() => steps.delete(running)));
+      const value = throughJson(result, `the result of ${key}`, { code: "INVALID_OUTPUT", isStored: true });
+      return { state: "completed", value };
+    } catch (thrown) {
+      const { error, retryAfter } = describeFailure(thrown);
+      const isPlain = isTaskError(thrown) && thrown.cause === void 0;
+      const text = isPlain ? `${error.code}: ${error.message}` : traceOf(thrown);
+      host.context.log(`${key} failed in attempt ${attempt}: ${text}`);
+      if (attempt >= policy.limit || !error.retryable || !policy.allows(error.code))
+        return { state: "failed", error };
+      await branch.work(host.pause(retryAfter ?? policy.pauseAfter(attempt), branch.abortSignal));
+    }
+  }
+}
+__name(attemptAll, "attemptAll");
+function policyOf(name, { retry = {}, effects }) {
+  const given = typeof retry === "object" ? retry : { limit: retry };
+  const { limit = effects ? 1 : 3, backoff: backoff2 = 2, jitter = true, on, nonRetryable } = given;
+  if (!(limit >= 1)) throw misuse(`the step ${name} has ${limit} attempts, but needs at least 1`);
+  const delay = millisOf(given.delay ?? 1e3, `the delay of ${name}`);
+  const delayMax = millisOf(given.maxDelay ?? Math.max(delay, 6e4), `the \`maxDelay\` of ${name}`);
+  return {
+    limit,
+    allows: /* @__PURE__ */ __name((code) => (on?.includes(code) ?? true) && !nonRetryable?.includes(code), "allows"),
+    pauseAfter: /* @__PURE__ */ __name((attempt) => Math.min(delay * backoff2 ** (attempt - 1), delayMax) * (jitter ? 0.5 + Math.random() / 2 : 1), "pauseAfter")
+  };
+}
+__name(policyOf, "policyOf");
+
+// src/functions/flow.js
+var Flow = class _Flow {
+  static {
+    __name(this, "Flow");
+  }
+  #branch;
+  /** @param {Branch} branch */
+  constructor(branch) {
+    this.#branch = branch;
+  }
+  /** @returns {AssignedTask} */
+  get task() {
+    return this.#branch.execution.host.task;
+  }
+  /** @returns {TaskContext} */
+  get context() {
+    return this.#branch.execution.host.context;
+  }
+  /**
+   * For the work of steps. It aborts when the attempt is stopped, or when this branch has lost a race.
+   * @returns {AbortSignal}
+   */
+  get abortSignal() {
+    return this.#branch.abortSignal;
+  }
+  /**
+   * Calls `work` with `args`, and records its result or its final error. A replay returns the record.
+   * @template {readonly unknown[]} Args
+   * @template Result
+   * @overload
+   * @param {string} name
+   * @param {(...args: Args) => Result} work
+   * @param {Readonly<NoInfer<Args>>} args If a replay has other arguments, the run pauses.
+   * @param {StepOptions} [options]
+   * @returns {Promise<Recorded<Awaited<Result>>>}
+   */
+  /**
+   * Calls `work`, and records its result or its final error. A replay returns the record.
+   * @template Result
+   * @overload
+   * @param {string} name
+   * @param {() => Result} work
+   * @param {StepOptions} [options]
+   * @returns {Promise<Recorded<Awaited<Result>>>}
+   */
+  /**
+   * @param {string} name
+   * @param {(...args: any[]) => unknown} work
+   * @param {any} [args]
+   * @param {StepOptions} [options]
+   * @returns {Promise<any>}
+   */
+  async step(name, work, args, options) {
+    const hasArgs = Array.isArray(args) || args === void 0;
+    const given = (hasArgs ? options : args) ?? {};
+    const isOption = /* @__PURE__ */ __name((field) => ["retry", "effects", "key"].includes(field), "isOption");
+    if (kindOf(given) !== "Object" || !Object.keys(given).every(isOption)) {
+      const form = "`flow.step(name, work, [arguments], { retry, effects, key })`";
+      throw misuse(`the step ${name} has an unknown option, or arguments outside a list: use ${form}`);
+    }
+    return runStep(this.#branch, { name, work, args: hasArgs ? args ?? [] : [] }, given);
+  }
+  /**
+   * Runs a list or an object of branches, and returns their values in the same shape. When all have ended, it throws
+   * the error of the first failed one.
+   * @template {Branches} All
+   * @param {string} name
+   * @param {All} branches
+   * @param {KeyOption} [options]
+   * @returns {Promise<Values<All>>}
+   */
+  async all(name, branches, { key } = {}) {
+    const codes = codesOf(name, branches);
+    const values = await runAll(this.#branch, { name, key, codes }, codes.length);
+    const named = /* @__PURE__ */ __name(() => Object.fromEntries(Object.keys(branches).map((field, at) => [field, values[at]])), "named");
+    return (
+      /** @type {any} */
+      Array.isArray(branches) ? values : named()
+    );
+  }
+  /**
+   * Like `all`, with one branch for each item.
+   * @template Item, Value
+   * @param {string} name
+   * @param {Iterable<Item>} items
+   * @param {(branch: Flow, item: Item, index: number) => Value} body
+   * @param {KeyOption & { concurrency?: number }} [options] By default, all branches run at once.
+   * @returns {Promise<Awaited<Value>[]>}
+   */
+  async map(name, items, body, { key, concurrency = Number.POSITIVE_INFINITY } = {}) {
+    if (typeof items?.[Symbol.iterator] !== "function" || typeof body !== "function")
+      throw misuse(`${name} needs a list and a function, as in \`flow.map(name, items, body)\``);
+    if (!(concurrency >= 1))
+      throw misuse(`the \`concurrency\` of ${name} is ${concurrency}, but must be at least 1`);
+    const codes = Array.from(
+      items,
+      (item, index) => (branch) => body(new _Flow(branch), item, index)
+    );
+    return (
+      /** @type {any} */
+      await runAll(this.#branch, { name, key, codes }, concurrency)
+    );
+  }
+  /**
+   * Returns the name or position of the first branch that ends, and its value, or throws its error. The other
+   * branches stop. Their calls are cancelled, and their signals return to the run.
+   * @template {Branches} All
+   * @param {string} name
+   * @param {All} branches
+   * @param {KeyOption} [options]
+   * @returns {Promise<Winner<All>>}
+   */
+  async race(name, branches, { key } = {}) {
+    const codes = codesOf(name, branches);
+    if (codes.length === 0) throw misuse(`the race ${name} needs at least one branch`);
+    const { position, value } = await runRace(this.#branch, { name, key, codes });
+    const winner = Array.isArray(branches) ? position : Object.keys(branches)[position];
+    return (
+      /** @type {any} */
+      { winner, value }
+    );
+  }
+  /**
+   * Waits without a slot.
+   * @param {string} name
+   * @param {Duration} duration
+   * @param {KeyOption} [options]
+   * @returns {Promise<void>}
+   */
+  async sleep(name, duration, { key } = {}) {
+    const millis = millisOf(duration, `the duration in \`flow.sleep(${JSON.stringify(name)}, duration)\``);
+    await this.#branch.record(
+      { name, kind: "sleep", key },
+      (write) => write({ state: "waiting", duration: millis })
+    );
+  }
+  /**
+   * Takes the oldest signal with this name, or waits for one.
+   * @template [Data=any]
+   * @overload
+   * @param {string} name
+   * @param {KeyOption & { timeout?: undefined }} [options]
+   * @returns {Promise<{ data: Data }>}
+   */
+  /**
+   * Takes the oldest signal with this name, or waits for one. After the timeout, it returns `undefined`.
+   * @template [Data=any]
+   * @overload
+   * @param {string} name
+   * @param {KeyOption & { timeout?: Duration }} options
+   * @returns {Promise<{ data: Data } | undefined>}
+   */
+  /**
+   * @param {string} name
+   * @param {KeyOption & { timeout?: Duration }} [options]
+   * @returns {Promise<{ data: any } | undefined>}
+   */
+  async signal(name, { key, timeout } = {}) {
+    const duration = timeout === void 0 ? void 0 : millisOf(timeout, `the timeout of the signal ${name}`);
+    const { state, value = null } = await this.#branch.record(
+      { name, kind: "signal", key },
+      (write) => write({ state: "waiting", name, duration })
+    );
+    return state === "timedOut" ? void 0 : { data: value };
+  }
+  /**
+   * Runs the step with this name in the function's `calls` as a child run, and returns its output.
+   * @template [Output=any]
+   * @param {string} name
+   * @param {object} [input] The expressions of that step read it as `call`.
+   * @param {KeyOption} [options]
+   * @returns {Promise<Output>}
+   */
+  async call(name, input = {}, { key } = {}) {
+    const value = throughJson(input, `the input of the call ${name}`, { isStored: true });
+    if (kindOf(value) !== "Object") throw misuse(`the input of the call ${name} must be an object`);
+    const entry = await this.#branch.record(
+      { name, kind: "call", key, digest: digestOf(value) },
+      (write) => write({ state: "waiting", name, value })
+    );
+    return entry.value ?? null;
+  }
+  /**
+   * Returns a person's answer.
+   * @param {Question} question
+   * @returns {Promise<Answer>}
+   */
+  async ask(question) {
+    const asked = throughJson(question, "the question", { isStored: true });
+    if (typeof asked?.prompt !== "string")
+      throw misuse("a question needs a prompt, as in `flow.ask({ prompt })`");
+    const { key, timeout, ...content } = asked;
+    if (timeout !== void 0) asked.timeout = millisOf(timeout, "the timeout of the question");
+    const entry = await this.#branch.record(
+      { name: "ask", kind: "ask", key, digest: digestOf(content) },
+      (write) => write({ state: "waiting", question: asked })
+    );
+    return { timedOut: false, ...entry.value };
+  }
+  /**
+   * Charges the budgets of the run once. It then throws `BUDGET_EXCEEDED` if one of them is used up.
+   * @param {number} usd
+   * @param {KeyOption} [options]
+   * @returns {Promise<void>}
+   */
+  spend(usd, { key } = {}) {
+    return this.#branch.execution.meter.spend(this.#branch, usd, key);
+  }
+  /**
+   * Starts the function again with this input and an empty journal. The run keeps its id and its signals.
+   * @param {unknown} input
+   * @returns {Promise<never>}
+   */
+  async restart(input) {
+    const branch = this.#branch;
+    if (branch.prefix) throw misuse(`the branch ${branch.prefix} cannot restart: do it after the fork`);
+    const value = throughJson(input, "the input of the restart", { isStored: true });
+    await branch.record(
+      { name: "restart", kind: "restart" },
+      (write) => write({ state: "completed", value })
+    );
+    branch.execution.end({ type: "restarted" });
+    return never();
+  }
+};
+function codesOf(name, branches) {
+  const bodies = ["Array", "Object"].includes(kindOf(branches)) ? Object.values(branches) : [void 0];
+  return bodies.map((body) => {
+    if (typeof body === "function") return (branch) => body(new Flow(branch));
+    throw misuse(`the branches of ${name} must be functions, as in \`[(branch) => branch.step(\u2026)]\``);
+  });
+}
+__name(codesOf, "codesOf");
+
+// src/functions/retried.js
+function repeatedAfterRetry(earlier) {
+  const branches = /* @__PURE__ */ new Map();
+  for (const { key, kind, begunAfter } of earlier) {
+    if (kind === "race") continue;
+    for (const { prefix, segment: segment2 } of levelsOf(key)) {
+      const known = branches.get(prefix);
+      if (!known) branches.set(prefix, { segment: segment2, latest: begunAfter, latestOfOthers: 0 });
+      else if (known.segment === segment2) known.latest = Math.max(known.latest, begunAfter);
+      else if (begunAfter <= known.latest) known.latestOfOthers = Math.max(known.latestOfOthers, begunAfter);
+      else branches.set(prefix, { segment: segment2, latest: begunAfter, latestOfOthers: known.latest });
+    }
+  }
+  const isHandled = /* @__PURE__ */ __name(({ key, number }) => levelsOf(key).some(({ prefix, segment: segment2 }) => {
+    const known = branches.get(prefix);
+    return known && (known.segment === segment2 ? known.latestOfOthers : known.latest) >= number;
+  }), "isHandled");
+  return (entry) => entry.state === "waiting" || ["failed", "cancelled"].includes(entry.state) && !isHandled(entry);
+}
+__name(repeatedAfterRetry, "repeatedAfterRetry");
+
+// src/functions/journal.js
+var BATCH_BYTES_MAX = WRITE_BYTES_MAX - 128 * 1024;
+var Journal = class {
+  static {
+    __name(this, "Journal");
+  }
+  /** The number of the last entry that was read. */
+  seen = 0;
+  /** The number of entries since the last restart. */
+  size = 0;
+  /** The entry with which the journal begins, if it is a restart. @type {JournalEntry | undefined} */
+  restart;
+  /** Why the function should clean up and end. @type {string | undefined} */
+  stopping;
+  #host;
+  #signal;
+  /** @type {Map<string, JournalEntry>} */
+  #lastByKey = /* @__PURE__ */ new Map();
+  /** The `waiting` entries below each branch, by its prefix. @type {Map<string, JournalEntry[]>} */
+  #waitsByBranch = /* @__PURE__ */ new Map();
+  /** By key. @type {Map<string, (entry: JournalEntry) => void>} */
+  #listeners = /* @__PURE__ */ new Map();
+  /** @type {QueuedWrite[]} */
+  #queue = [];
+  #isWriting = false;
+  /**
+   * @param {Pick<Host, 'sync'>} host
+   * @param {AbortSignal} signal Ends all calls.
+   */
+  constructor(host, signal) {
+    this.#host = host;
+    this.#signal = signal;
+  }
+  /** Reads the whole journal, and forgets the entries that a retry of the run does again. */
+  async load() {
+    const earlier = (await this.#sync({ after: 0 }, this.#signal)).filter((entry) => entry.earlier);
+    const isRepeated = repeatedAfterRetry(earlier);
+    for (const entry of earlier)
+      if (this.last(entry.key) === entry && isRepeated(entry)) this.#lastByKey.delete(entry.key);
+  }
+  /** @param {string} key */
+  last(key) {
+    return this.#lastByKey.get(key);
+  }
+  /**
+   * The entry that ends a wait. It arrives with the answer to a later write or poll.
+   * @param {string} key
+   * @returns {Promise<JournalEntry>}
+   */
+  endOf(key) {
+    return new Promise((resolve2) => {
+      const entry = this.last(key);
+      if (entry && entry.state !== "waiting") resolve2(entry);
+      else this.#listeners.set(key, resolve2);
+    });
+  }
+  /**
+   * The numbers of the `waiting` entries below a branch, except those that an inner race has dropped.
+   * @param {string} prefix
+   */
+  waitsBelow(prefix) {
+    const isDropped = /* @__PURE__ */ __name((key) => levelsOf(key).some(({ prefix: prefix2, segment: segment2, position }) => {
+      const fork = this.last(prefix2 + segment2);
+      return fork?.kind === "race" && fork.state === "completed" && (fork.value ?? 0) !== position;
+    }), "isDropped");
+    const entries = this.#waitsByBranch.get(prefix) ?? [];
+    return entries.filter(({ key }) => !isDropped(key)).map(({ number }) => number);
+  }
+  /**
+   * Returns the last entry of the key after the write, which the cluster may have replaced or already ended.
+   * @param {Write} write
+   * @returns {Promise<JournalEntry>}
+   */
+  write(write) {
+    return new Promise((resolve2, reject) => {
+      this.#queue.push({ ...write, resolve: resolve2, reject });
+      if (!this.#isWriting) this.#writeAll();
+    });
+  }
+  /**
+   * Waits for new entries, but at most `wait` milliseconds.
+   * @param {number} wait
+   * @param {AbortSignal} signal
+   */
+  async poll(wait, signal) {
+    await this.#sync({ after: this.seen, wait }, signal);
+  }
+  async #writeAll() {
+    this.#isWriting = true;
+    while (this.#queue.length > 0) {
+      await nextTurn();
+      const batch = this.#takeBatch();
+      if (batch.length === 0) continue;
+      await this.#send(batch).catch((error) => {
+        for (const { reject } of [...batch, ...this.#queue.splice(0)]) reject(error);
+      });
+    }
+    this.#isWriting = false;
+  }
+  #takeBatch() {
+    const batch = [];
+    let [taken, bytes] = [0, 0];
+    for (const write of this.#queue) {
+      if (!write.branch.isStopped) {
+        if (this.#queue.length > 1) bytes += bytesOf(JSON.stringify(write.entry));
+        if (batch.length === WRITTEN_MAX || batch.length > 0 && bytes > BATCH_BYTES_MAX) break;
+        batch.push(write);
+      }
+      taken++;
+    }
+    this.#queue.splice(0, taken);
+    return batch;
+  }
+  /** @param {QueuedWrite[]} batch */
+  async #send(batch) {
+    const after2 = this.seen;
+    const drop = batch.flatMap((write) => write.drop?.() ?? []);
+    const entries = batch.map(({ entry }) => entry);
+    await this.#sync({ after: after2, entries, ...drop.length > 0 && { drop } }, this.#signal);
+    for (const { entry, resolve: resolve2 } of batch) {
+      const candidates = [this.last(entry.key), entry.kind === "restart" ? this.restart : void 0];
+      const stored = candidates.find((candidate) => candidate && candidate.number > after2);
+      if (!stored) throw finalError("JOURNAL_LOST", `the journal lacks ${entry.key}, which was just written`);
+      resolve2(stored);
+    }
+  }
+  /**
+   * Sends a request, and reads on to the end of the journal.
+   * @param {SyncRequest} request
+   * @param {AbortSignal} signal
+   */
+  async #sync(request, signal) {
+    let page = await this.#host.sync(request, signal);
+    const entries = [...page.entries];
+    for (let last = entries.at(-1); last && last.number < page.length; last = page.entries.at(-1)) {
+      page = await this.#host.sync({ after: last.number }, signal);
+      entries.push(...page.entries);
+    }
+    this.stopping ??= page.stopping;
+    for (const entry of entries) if (entry.number > this.seen) this.#add(entry);
+    return entries;
+  }
+  /** @param {JournalEntry} entry */
+  #add(entry) {
+    this.seen = entry.number;
+    if (isRestart(entry)) {
+      for (const index of [this.#lastByKey, this.#waitsByBranch, this.#listeners]) index.clear();
+      [this.restart, this.size] = [entry, 1];
+      return;
+    }
+    this.size++;
+    this.#lastByKey.set(entry.key, entry);
+    if (entry.state !== "waiting") {
+      this.#listeners.get(entry.key)?.(entry);
+      this.#listeners.delete(entry.key);
+      return;
+    }
+    for (const { prefix } of levelsOf(entry.key).slice(1)) {
+      if (!this.#waitsByBranch.get(prefix)?.push(entry)) this.#waitsByBranch.set(prefix, [entry]);
+    }
+  }
+};
+
+// src/functions/meter.js
+var MICROS = 1e6;
+var AMOUNT_MAX = 1e6;
+var Meter = class {
+  static {
+    __name(this, "Meter");
+  }
+  #host;
+  #signal;
+  /** What earlier attempts have reported. @type {Promise<number> | undefined} */
+  #base;
+  /** The highest total that the journal has. */
+  #promised = 0;
+  /**
+   * @param {Host} host
+   * @param {AbortSignal} signal
+   */
+  constructor(host, signal) {
+    this.#host = host;
+    this.#signal = signal;
+  }
+  /**
+   * @param {Branch} branch
+   * @param {number} usd
+   * @param {string} [key]
+   */
+  async spend(branch, usd, key) {
+    if (typeof usd !== "number" || !(usd >= 0 && usd <= AMOUNT_MAX))
+      throw misuse(`the amount of \`spend\` is ${usd}, but must be from 0 to ${AMOUNT_MAX} dollars`);
+    const call = (
+      /** @type {const} */
+      { kind: "step", key, ignoresStop: true }
+    );
+    const { value } = await branch.record(
+      { ...call, name: "spend", digest: digestOf(usd) },
+      async (write) => {
+        const base = await branch.send(this.#readBase());
+        this.#promised = Math.max(base, this.#promised) + Math.round(usd * MICROS);
+        return write({ state: "completed", value: { usd, totalUsd: this.#promised / MICROS } });
+      }
+    );
+    const total = Math.round(value.totalUsd * MICROS);
+    this.#promised = Math.max(this.#promised, total);
+    await branch.record({ ...call, name: "budget" }, async (write) => {
+      const { budgets } = await branch.send(this.#reach(total));
+      const used = budgets.find(({ spentUsd, limitUsd }) => spentUsd >= limitUsd);
+      if (!used) return write({ state: "completed" });
+      const amounts = `$${used.spentUsd} of $${used.limitUsd}`;
+      const message = `the ${used.scope} budget of ${used.name} is used up (${amounts}): raise it, and retry the run`;
+      return write({ state: "failed", error: { code: "BUDGET_EXCEEDED", message, retryable: false } });
+    });
+  }
+  #readBase() {
+    this.#base ??= this.#host.spend(0, this.#signal).then(({ stepUsd }) => Math.round(stepUsd * MICROS));
+    return this.#base;
+  }
+  /** @param {number} total */
+  async #reach(total) {
+    return this.#host.spend(Math.max(0, total - await this.#readBase()) / MICROS, this.#signal);
+  }
+};
+
+// src/functions/execution.js
+var WATCH_DELAY = 20;
+var WATCH_WAIT = 2e4;
+var LINGER_ENTRIES_MIN = 100;
+var LINGER_MAX = 5e3;
+async function execute(host, body) {
+  const life = new TimeLimit(Number.POSITIVE_INFINITY, host.context.signal);
+  const journal = new Journal(host, life.signal);
+  const meter = new Meter(host, life.signal);
+  try {
+    if (host.hasEntries) await journal.load();
+    for (; ; ) {
+      const ending = await new Execution(host, journal, meter).run(body);
+      if (ending.type !== "restarted") return ending;
+    }
+  } catch (error) {
+    return { type: "aborted", error };
+  } finally {
+    life.abort();
+  }
+}
+__name(execute, "execute");
+var Execution = class {
+  static {
+    __name(this, "Execution");
+  }
+  /** @type {Set<Branch>} */
+  busy = /* @__PURE__ */ new Set();
+  /** The `waiting` entries that branches await. @type {Set<JournalEntry>} */
+  waits = /* @__PURE__ */ new Set();
+  /** The functions of steps that have not ended. @type {Set<Promise<unknown>>} */
+  steps = /* @__PURE__ */ new Set();
+  #root = new Branch(this);
+  #life = new AbortController();
+  /** @type {PromiseWithResolvers<Ending>} */
+  #ending = Promise.withResolvers();
+  #isOver = false;
+  #isReviewDue = false;
+  #isWatching = false;
+  #isLingering = false;
+  /** The last number of the journal when the execution last lingered. */
+  #lingeredAt = -1;
+  /**
+   * @param {Host} host
+   * @param {Journal} journal
+   * @param {Meter} meter
+   */
+  constructor(host, journal, meter) {
+    this.host = host;
+    this.journal = journal;
+    this.meter = meter;
+  }
+  /** @param {FunctionBody} body */
+  async run(body) {
+    const { context, task } = this.host;
+    const forget = onAbort(context.signal, () => this.abort(context.signal.reason));
+    const input = this.journal.restart ? this.journal.restart.value ?? null : task.payload;
+    this.#root.run((branch) => body(input, new Flow(branch))).then((result) => this.end(result));
+    const ending = await this.#ending.promise;
+    forget();
+    if (context.signal.aborted) await Promise.allSettled(this.steps);
+    return ending;
+  }
+  /**
+   * Only the first ending counts.
+   * @param {Ending} ending
+   */
+  end(ending) {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    if (ending.type !== "returned" && ending.type !== "threw")
+      this.#root.stop(this.host.context.signal.reason);
+    if (this.#isWatching || this.#isLingering) this.#life.abort();
+    this.#ending.resolve(ending);
+  }
+  /** @param {unknown} error */
+  abort(error) {
+    this.end({ type: "aborted", error });
+  }
+  /** Called after each change of `busy`. */
+  scheduleReview() {
+    if (this.#isReviewDue || this.busy.size > 0 && this.waits.size === 0) return;
+    this.#isReviewDue = true;
+    defer(() => {
+      this.#isReviewDue = false;
+      if (!this.#isOver) this.#review().catch((error) => this.abort(error));
+    });
+  }
+  async #review() {
+    if (this.busy.size > 0) return this.#watch();
+    if (this.#isLingering) return;
+    const time = this.#lingerTime();
+    if (time > 0) return this.#linger(time);
+    this.end({ type: "parked", seen: this.journal.seen });
+  }
+  async #watch() {
+    if (this.#isWatching || this.host.isDry) return;
+    this.#isWatching = true;
+    const isNeeded = /* @__PURE__ */ __name(() => !this.#isOver && this.busy.size > 0 && this.waits.size > 0, "isNeeded");
+    while (isNeeded()) {
+      const { seen } = this.journal;
+      await sleep(WATCH_DELAY, this.#life.signal);
+      if (isNeeded() && this.journal.seen === seen) await this.journal.poll(WATCH_WAIT, this.#life.signal);
+    }
+    this.#isWatching = false;
+  }
+  #lingerTime() {
+    const { size, seen } = this.journal;
+    if (size < LINGER_ENTRIES_MIN || seen === this.#lingeredAt || this.host.draining.aborted) return 0;
+    const time = Math.min(size, LINGER_MAX);
+    const end = this.host.now() + time;
+    for (const { kind, until = "" } of this.waits)
+      if (kind !== "sleep" || Date.parse(until) <= end) return time;
+    return 0;
+  }
+  /** @param {number} time */
+  async #linger(time) {
+    this.#isLingering = true;
+    this.#lingeredAt = this.journal.seen;
+    const limit = new TimeLimit(Number.POSITIVE_INFINITY, this.#life.signal, this.host.draining);
+    try {
+      await this.journal.poll(time, limit.signal);
+    } catch (error) {
+      if (!limit.signal.aborted) throw error;
+    } finally {
+      limit.release();
+    }
+    this.#isLingering = false;
+    this.scheduleReview();
+  }
+};
+
+// src/functions/dry-run.js
+async function dryRun(body, source, { client, timeout = Number.POSITIVE_INFINITY, signal } = {}) {
+  const limit = new TimeLimit(timeout, signal);
+  const refuse = /* @__PURE__ */ __name(() => Promise.reject(finalError("INTERNAL", "a dry run executes nothing")), "refuse");
+  const host = {
+    ...source,
+    context: detachedContext({ signal: limit.signal, client }),
+    hasEntries: true,
+    isDry: true,
+    spend: refuse,
+    pause: refuse,
+    now: Date.now,
+    draining: AbortSignal.abort()
+  };
+  const outcome = await execute(host, body);
+  limit.release();
+  signal?.throwIfAborted();
+  if (outcome.type !== "aborted" || !limit.signal.aborted) return outcome;
+  const message = `the replay did not end within ${timeout} ms: move slow work into a step`;
+  return { ...outcome, error: finalError("DEADLINE_EXCEEDED", message) };
+}
+__name(dryRun, "dryRun");
+function detachedContext({ signal, client, log = /* @__PURE__ */ __name(() => {
+}, "log") }) {
+  const deadline = new Date(Date.now() + 36e5);
+  const attempt = { attempt: 1, attemptsMax: 1, deadline, credential: void 0 };
+  return { ...attempt, signal, log, heartbeat() {
+  }, client: (
+    /** @type {Client} */
+    client
+  ) };
+}
+__name(detachedContext, "detachedContext");
+
+// src/functions/check.js
+var LIVE = ["blocked", "queued", "running", "retrying"];
+async function checkFunctions(client, functions, { timeout = 6e4, signal } = {}) {
+  if (typeof functions?.[Symbol.iterator] !== "function")
+    throw usage("checkFunctions needs a list, as in `checkFunctions(client, [newsletter])`");
+  const report = { checked: 0, problems: [] };
+  for (const { name, body } of functions) {
+    for await (const { id, runId } of client.tasks.list({ action: name, status: LIVE, signal })) {
+      try {
+        const problem = await replay(client, id, body, { timeout, signal });
+        report.checked++;
+        if (problem) report.problems.push({ function: name, runId, taskId: id, ...problem });
+      } catch (error) {
+        if (!hasCode(error, "NOT_FOUND")) throw error;
+      }
+    }
+  }
+  return report;
+}
+__name(checkFunctions, "checkFunctions");
+async function replay(client, id, body, options) {
+  const { name, action, payload, runId, ...rest } = await client.tasks.get(id, { signal: options.signal });
+  const { stepId } = (
+    /** @type {{ stepId?: string }} */
+    rest
+  );
+  const task = { id, name, action, payload, runId: runId ?? void 0, stepId };
+  let readError;
+  const sync = /* @__PURE__ */ __name(({ after: after2 }, signal) => client.request("GET", path`/tasks/${id}/journal`, { query: { after: after2 }, signal }).catch((error) => {
+    readError = error;
+    throw error;
+  }), "sync");
+  const outcome = await dryRun(body, { task, sync }, { ...options, client });
+  if (readError) throw readError;
+  if (outcome.type === "diverged")
+    return { code: "JOURNAL_DIVERGED", key: outcome.key, message: outcome.message };
+  if (outcome.type === "returned" || outcome.type === "parked") return void 0;
+  if (findTaskError(outcome.error) instanceof StepError) return void 0;
+  const { code, message } = describeFailure(outcome.error).error;
+  return { code, message };
+}
+__name(replay, "replay");
+
+// src/functions/definition.js
+init_errors();
+
+// src/functions/handler.js
+init_errors();
+init_time();
+
+// src/worker/questions.js
+init_errors();
+var ASKER = /* @__PURE__ */ Symbol("asker");
+async function ask(context, question) {
+  const asker = context?.[ASKER];
+  if (!asker) throw usage("ask needs the context of a handler, as in `ask(context, { prompt })`");
+  const request = { body: { token: asker.ref.token, question }, signal: context.signal };
+  const asked = asker.client.request("POST", path`/tasks/${asker.ref.taskId}/questions`, request);
+  asker.sent = Promise.allSettled([asker.sent, asked]);
+  const { answer } = await asked;
+  if (answer) return answer;
+  await asker.sent;
+  const parked = new TaskError("TASK_PARKED", "the task gave up its slot to wait for an answer", {
+    retryable: false
+  });
+  asker.park?.(parked);
+  throw parked;
+}
+__name(ask, "ask");
+
+// src/functions/handler.js
+var RESEND_PAUSE = 250;
+async function withFlow(context, body) {
+  const asker = (
+    /** @type {AskingContext} */
+    context?.[ASKER]
+  );
+  if (!asker?.lease || typeof body !== "function")
+    throw usage("withFlow needs the context of a handler, as in `withFlow(context, (input, flow) => \u2026)`");
+  const lease = asker.lease(context);
+  const outcome = await execute(hostOf(context, asker, lease), body);
+  switch (outcome.type) {
+    case "returned":
+      return (
+        /** @type {Output} */
+        outcome.value
+      );
+    case "threw":
+      throw outcome.error;
+    case "aborted":
+      lease.fail(outcome.error);
+      break;
+    case "diverged":
+      lease.fail(finalError("JOURNAL_DIVERGED", outcome.message), { wait: "resume" });
+      break;
+    case "parked":
+      lease.fail(finalError("TASK_PARKED", "the function waits without a slot"), {
+        wait: "journal",
+        seen: outcome.seen
+      });
+  }
+  return never();
+}
+__name(withFlow, "withFlow");
+function hostOf(context, { client, ref }, { task, hasEntries, outlet, restartClock }) {
+  const headers = { "content-type": "application/json" };
+  async function post(route, fields, signal) {
+    const body = JSON.stringify({ token: ref.token, ...fields });
+    for (; ; ) {
+      if (fields.entries) restartClock();
+      try {
+        return await client.request("POST", route, { body, headers, wait: fields.wait, signal });
+      } catch (error) {
+        if (!(error instanceof OrcError)) throw error;
+        if (isRefusal(error)) throw failureOf(error, fields.entries);
+      }
+      await sleep(RESEND_PAUSE, signal);
+    }
+  }
+  __name(post, "post");
+  return {
+    task,
+    context,
+    hasEntries,
+    sync: /* @__PURE__ */ __name((request, signal) => post(path`/tasks/${ref.taskId}/journal`, request, signal), "sync"),
+    spend: /* @__PURE__ */ __name((costUsd, signal) => post(path`/tasks/${ref.taskId}/spending`, { costUsd }, signal), "spend"),
+    pause: sleep,
+    now: /* @__PURE__ */ __name(() => Date.now() + outlet.clockOffset, "now"),
+    draining: outlet.drain.signal
+  };
+}
+__name(hostOf, "hostOf");
+function failureOf(refusal2, entries = []) {
+  const { code, message, status } = refusal2;
+  const retryable = status === 401 || status === 403 || hasCode(refusal2, "STALE_ATTEMPT");
+  const keys = entries.slice(0, 3).map(({ key }) => key);
+  const subject = keys.length > 0 ? `${keys.join(", ")}${entries.length > 3 ? ", \u2026" : ""} was not recorded: ` : "";
+  return new TaskError(code, subject + message, { retryable });
+}
+__name(failureOf, "failureOf");
+
+// src/functions/definition.js
+var STEP_FIELDS = ["calls", "cancelGrace", "timeout", "retry", "labels"];
+function defineFunction(name, body, options = {}) {
+  if (typeof name !== "string" || name === "" || typeof body !== "function")
+    throw usage("a function needs a name and a body, as in (name, async (input, flow) => \u2026)");
+  const { workflow, step, ...fields } = options;
+  const unknown = Object.keys(fields).find((field) => !STEP_FIELDS.includes(field));
+  if (unknown)
+    throw usage(`the function ${name} has no option \`${unknown}\`: put it into \`workflow\` or \`step\``);
+  const main = { id: "main", action: name, with: "${{ inputs }}", ...fields, ...step };
+  return {
+    name,
+    body,
+    definition: { name, ...workflow, steps: [main] },
+    handler: /* @__PURE__ */ __name((_task, context) => withFlow(context, body), "handler")
+  };
+}
+__name(defineFunction, "defineFunction");
+
+// src/functions/testing/function-test.js
+init_errors();
+
+// src/functions/testing/determinism.js
+var ALWAYS_MAX = 200;
+var SHOWN_LENGTH_MAX = 200;
+var Determinism = class {
+  static {
+    __name(this, "Determinism");
+  }
+  #subject;
+  /** The first call that was seen at each place. @type {Map<string, ObservedCall>} */
+  #calls = /* @__PURE__ */ new Map();
+  /** The first difference between two executions. @type {string | undefined} */
+  #difference;
+  /** The calls of the execution that is not dry. */
+  #live = this.#trace();
+  #replayedSize = 0;
+  /** @param {{ body: FunctionBody, journal: MemoryJournal, task: () => AssignedTask, client?: Client }} subject */
+  constructor(subject) {
+    this.#subject = subject;
+  }
+  /** An execution that is not dry begins. */
+  begin() {
+    this.#live = this.#trace();
+  }
+  /** @param {ObservedCall} call */
+  observe(call) {
+    this.#live.observe(call);
+  }
+  async afterWrite() {
+    const size = this.#subject.journal.entries.length;
+    if (size > ALWAYS_MAX && size < this.#replayedSize * 1.1) return;
+    this.#replayedSize = size;
+    await this.#replay();
+  }
+  /** @param {Outcome} outcome Of the execution that is not dry. */
+  async judge(outcome) {
+    if (this.#difference) fail(this.#difference);
+    if (outcome.type === "aborted" && isNotDeterministic(outcome.error)) throw outcome.error;
+    if (outcome.type === "aborted" || outcome.type === "diverged") return;
+    if (outcome.type !== "parked" || outcome.seen === this.#subject.journal.length)
+      await this.atRest(outcome);
+  }
+  /**
+   * With no step in flight, a replay must get exactly as far.
+   * @param {Outcome} [outcome] Absent before a restart.
+   */
+  async atRest(outcome) {
+    const { keys, outcome: replayed } = await this.#replay();
+    const live = this.#live.keys;
+    const added = [...keys].find((key) => !live.has(key));
+    if (added) fail(`a replay called ${added}, which the execution before it did not`);
+    if (outcome?.type === "parked" && replayed.type === "parked") return;
+    const winners = new Map(
+      this.#subject.journal.entries.filter(({ kind }) => kind === "race").map(({ key, value }) => [key, value])
+    );
+    const hasLost = /* @__PURE__ */ __name((key) => levelsOf(key).some(({ prefix, segment: segment2, position }) => {
+      const winner = winners.get(prefix + segment2);
+      return winner !== void 0 && position !== void 0 && position !== winner;
+    }), "hasLost");
+    const missed = [...live].find((key) => !keys.has(key) && !hasLost(key));
+    if (missed) fail(`a replay did not call ${missed}`);
+    if (!outcome || textOf(outcome) === textOf(replayed)) return;
+    const [first, second] = [outcome, replayed].map((each) => textOf(each).slice(0, SHOWN_LENGTH_MAX));
+    fail(`after ${[...live].at(-1) ?? "its start"}, the function ${first}, but a replay ${second}`);
+  }
+  async #replay() {
+    const { body, journal, task, client } = this.#subject;
+    const { keys, observe } = this.#trace();
+    const { length } = journal;
+    const sync = /* @__PURE__ */ __name(async ({ after: after2 }) => {
+      const page = journal.read(after2);
+      return { ...page, entries: page.entries.filter(({ number }) => number <= length), length };
+    }, "sync");
+    const outcome = await dryRun(body, { task: task(), sync, observe }, { client });
+    if (this.#difference) fail(this.#difference);
+    return { keys, outcome };
+  }
+  /** Follows one execution. Calls with explicit keys may come in any order. */
+  #trace() {
+    const keys = /* @__PURE__ */ new Set();
+    const counts = /* @__PURE__ */ new Map();
+    const observe = /* @__PURE__ */ __name((call) => {
+      const { prefix, key, isKeyed } = call;
+      keys.add(key);
+      if (!isKeyed) {
+        const count = counts.get(prefix) ?? 0;
+        counts.set(prefix, count + 1);
+        this.#compare(`${prefix}${count}`, call);
+      }
+      this.#compare(key, call);
+    }, "observe");
+    return { keys, observe };
+  }
+  /**
+   * @param {string} place A key, or a branch with the position of the call in it.
+   * @param {ObservedCall} call
+   */
+  #compare(place, call) {
+    const first = this.#calls.get(place);
+    if (!first) this.#calls.set(place, call);
+    else if (first.key !== call.key)
+      this.#difference ??= `a replay called ${call.key} in place of ${first.key}`;
+    else if (first.kind !== call.kind) this.#difference ??= `${call.key} is of another kind in a replay`;
+    else if (first.digest !== call.digest) this.#difference ??= `${call.key} got other arguments in a replay`;
+  }
+};
+function isNotDeterministic(error) {
+  return error?.code === "NOT_DETERMINISTIC";
+}
+__name(isNotDeterministic, "isNotDeterministic");
+function textOf(outcome) {
+  if (outcome.type === "returned") return `returned ${sortedJson(throughJson(outcome.value, "the result"))}`;
+  if (outcome.type === "parked") return "waited";
+  if (outcome.type === "diverged") return `diverged at ${outcome.key}`;
+  const { code, message } = describeFailure(outcome.error).error;
+  return `threw ${code}: ${message}`;
+}
+__name(textOf, "textOf");
+function fail(difference) {
+  const remedy = "read clocks, random numbers and outside data only in steps";
+  throw finalError("NOT_DETERMINISTIC", `${difference}: ${remedy}`);
+}
+__name(fail, "fail");
+
+// src/functions/testing/memory-journal.js
+init_time();
+var ENTRIES_MAX = 1e5;
+var BYTES_MAX = 64 * 1024 * 1024;
+var PAGE_MAX = 1e3;
+var WAITS_MAX = 2e3;
+var OPEN_QUESTIONS_MAX = 32;
+var QUESTIONS_MAX = 500;
+var CALLS_MAX2 = 1e5;
+var SIGNALS_MAX = 100;
+var DAY = 864e5;
+var MemoryJournal = class {
+  static {
+    __name(this, "MemoryJournal");
+  }
+  /** The entries since the last restart. @type {JournalEntry[]} */
+  entries = [];
+  /** The number of the last entry. */
+  length = 0;
+  /** The open waits, by the numbers of their entries. @type {Map<number, Wait>} */
+  waits = /* @__PURE__ */ new Map();
+  /** The signals that no wait has taken, oldest first. @type {Signal[]} */
+  mailbox = [];
+  /** @type {string | undefined} */
+  stopping;
+  /** @type {(wait: Wait) => void} */
+  onWait = /* @__PURE__ */ __name(() => {
+  }, "onWait");
+  /** The signals that a lost race would return, by the number of the `waiting` entry. @type {Map<number, Signal>} */
+  #taken = /* @__PURE__ */ new Map();
+  /** @type {Set<() => void>} */
+  #pollers = /* @__PURE__ */ new Set();
+  #lastWritten = 0;
+  #lengthAtStop = 0;
+  #bytes = 0;
+  #counts = { signal: 0, ask: 0, call: 0 };
+  /** @param {{ now: number, calls: string[] }} options `calls` has the names that the definition declares. */
+  constructor({ now, calls }) {
+    this.now = now;
+    this.calls = calls;
+  }
+  /**
+   * @param {SyncRequest} request
+   * @param {AbortSignal} [signal]
+   */
+  async sync({ after: after2, entries = [], drop = [], wait }, signal) {
+    if (entries.length > 0 && this.#lastWritten <= after2) this.#write(copy(entries), drop);
+    if (wait && this.length <= after2 && this.stopping === void 0) await this.#change(signal);
+    return this.read(after2);
+  }
+  /**
+   * @param {number} after
+   * @returns {JournalPage}
+   */
+  read(after2) {
+    const start2 = Math.max(0, after2 - (this.length - this.entries.length));
+    const entries = copy(this.entries.slice(start2, start2 + PAGE_MAX));
+    return { entries, length: this.length, stopping: this.stopping };
+  }
+  /**
+   * @param {string} name
+   * @param {unknown} data
+   */
+  signal(name, data) {
+    if (this.mailbox.length >= SIGNALS_MAX)
+      throw finalError(
+        "LIMIT_EXCEEDED",
+        `${SIGNALS_MAX} signals wait in the run: let the function take some`
+      );
+    this.mailbox.push({ arrival: this.#counts.signal++, name, data });
+    this.#deliver();
+  }
+  /**
+   * Ends a wait, unless it has ended.
+   * @param {Wait} wait
+   * @param {Pick<JournalEntry, 'state' | 'value' | 'error'>} ending
+   */
+  end({ number, request }, ending) {
+    if (this.waits.delete(number)) this.#append({ ...request, value: void 0, ...ending });
+  }
+  /** The earliest time at which a wait ends by itself. */
+  get nextTimer() {
+    return Math.min(...Array.from(this.waits.values(), ({ until }) => until));
+  }
+  /**
+   * Moves the clock forward, and ends the waits that are due on the way.
+   * @param {number} time
+   */
+  skipTo(time) {
+    const due = [...this.waits.values()].filter(({ until }) => until <= time);
+    for (const wait of due.sort((one, other) => one.until - other.until)) {
+      this.now = Math.max(this.now, wait.until);
+      const { kind } = wait.request;
+      const value = kind === "ask" ? { approved: false, timedOut: true } : void 0;
+      this.end(wait, { state: kind === "signal" ? "timedOut" : "completed", value });
+    }
+    this.now = Math.max(this.now, time);
+  }
+  /** @param {string} reason */
+  stop(reason) {
+    [this.stopping, this.#lengthAtStop] = [reason, this.length];
+    for (const wait of this.waits.values()) this.end(wait, this.#cancellation());
+    this.#wakePollers();
+  }
+  /** Continues the journal in a new run. */
+  retry() {
+    for (const entry of this.entries) entry.earlier = true;
+    this.waits.clear();
+    this.stopping = void 0;
+  }
+  /**
+   * @param {NewEntry[]} entries
+   * @param {number[]} drop
+   */
+  #write(entries, drop) {
+    const bytes = bytesOf(JSON.stringify(entries));
+    const restarts = entries.some(isRestart);
+    if (entries.length > WRITTEN_MAX || bytes > WRITE_BYTES_MAX || restarts && entries.length > 1)
+      throw finalError("VALIDATION_FAILED", `the write of ${entries[0].key} is too large`);
+    if (restarts) {
+      for (const index of [this.waits, this.#taken]) index.clear();
+      [this.entries, this.#bytes] = [[], 0];
+    }
+    if (this.entries.length + entries.length > ENTRIES_MAX || this.#bytes + bytes > BYTES_MAX)
+      throw finalError(
+        "JOURNAL_FULL",
+        `the journal has no room for ${entries[0].key}: call \`restart\` earlier`
+      );
+    for (const number of drop) this.#drop(number);
+    const begun = entries.flatMap((entry) => this.#store(entry) ?? []);
+    this.#lastWritten = this.length;
+    this.#deliver();
+    this.skipTo(this.now);
+    for (const wait of begun) if (this.waits.has(wait.number)) this.onWait(wait);
+  }
+  /** @param {number} number */
+  #drop(number) {
+    this.waits.delete(number);
+    const signal = this.#taken.get(number);
+    if (!signal) return;
+    this.#taken.delete(number);
+    this.mailbox.push(signal);
+    this.mailbox.sort((one, other) => one.arrival - other.arrival);
+  }
+  /** @param {NewEntry} request */
+  #store(request) {
+    const error = this.#obstacleTo(request);
+    if (error) return void this.#append({ ...request, state: "failed", value: void 0, error });
+    if (request.state !== "waiting") return void this.#append(request);
+    if (this.stopping !== void 0 && request.begunAfter <= this.#lengthAtStop)
+      return void this.#append({ ...request, value: void 0, ...this.#cancellation() });
+    const { kind, question, duration = Number.POSITIVE_INFINITY } = request;
+    if (kind === "ask" || kind === "call") this.#counts[kind]++;
+    const until = this.now + (question ? Math.min(millisOf(question.timeout ?? DAY, ""), 30 * DAY) : duration);
+    this.#append({ ...request, until: Number.isFinite(until) ? new Date(until).toISOString() : void 0 });
+    const wait = { number: this.length, request, until };
+    this.waits.set(wait.number, wait);
+    return wait;
+  }
+  /**
+   * @param {NewEntry} request
+   * @returns {Failure | undefined}
+   */
+  #obstacleTo({ key, kind, state, name = "", value = null }) {
+    if (exceeds(JSON.stringify(value), VALUE_BYTES_MAX))
+      return {
+        code: "RESULT_TOO_LARGE",
+        message: `the value of ${key} has more than ${VALUE_BYTES_MAX} bytes`
+      };
+    if (state !== "waiting") return void 0;
+    if (kind === "call" && !this.calls.includes(name))
+      return { code: "CALL_UNKNOWN", message: `${key} calls ${name}: add it to \`calls\`` };
+    const openQuestions = /* @__PURE__ */ __name(() => [...this.waits.values()].filter(({ request }) => request.kind === "ask").length, "openQuestions");
+    const limit = this.waits.size >= WAITS_MAX && `${WAITS_MAX} open waits` || kind === "ask" && openQuestions() >= OPEN_QUESTIONS_MAX && `${OPEN_QUESTIONS_MAX} open questions` || kind === "ask" && this.#counts.ask >= QUESTIONS_MAX && `${QUESTIONS_MAX} questions` || kind === "call" && this.#counts.call >= CALLS_MAX2 && `${CALLS_MAX2} calls`;
+    return limit ? { code: "LIMIT_EXCEEDED", message: `${key} is beyond the limit of ${limit}` } : void 0;
+  }
+  #deliver() {
+    this.mailbox = this.mailbox.filter((signal) => {
+      const wait = [...this.waits.values()].find(
+        ({ request }) => request.kind === "signal" && request.name === signal.name
+      );
+      if (!wait) return true;
+      this.#taken.set(wait.number, signal);
+      this.end(wait, { state: "completed", value: signal.data });
+      return false;
+    });
+  }
+  /** @param {NewEntry & { until?: string }} fields */
+  #append({ name, duration, question, ...fields }) {
+    const json = JSON.stringify({ number: ++this.length, ...fields, at: new Date(this.now) });
+    this.#bytes += bytesOf(json);
+    this.entries.push(JSON.parse(json));
+    this.#wakePollers();
+  }
+  #cancellation() {
+    return (
+      /** @type {const} */
+      {
+        state: "cancelled",
+        error: { code: "CANCELLED", message: this.stopping ?? "" }
+      }
+    );
+  }
+  /** @param {AbortSignal} [signal] */
+  async #change(signal) {
+    const { promise, resolve: resolve2 } = (
+      /** @type {PromiseWithResolvers<void>} */
+      Promise.withResolvers()
+    );
+    this.#pollers.add(resolve2);
+    const forget = onAbort(signal, resolve2);
+    await promise;
+    forget();
+    signal?.throwIfAborted();
+  }
+  #wakePollers() {
+    for (const wake of this.#pollers) wake();
+    this.#pollers.clear();
+  }
+};
+function copy(value) {
+  return JSON.parse(JSON.stringify(value));
+}
+__name(copy, "copy");
+
+// src/functions/testing/function-test.js
+var TIMERS_MAX = 1e3;
+var FunctionTest = class {
+  static {
+    __name(this, "FunctionTest");
+  }
+  /** @type {'running' | 'waiting' | 'paused' | 'completed' | 'failed' | 'cancelled'} */
+  status = "running";
+  /** Why the run has failed, was cancelled or is paused. @type {any} */
+  error;
+  /** The sum of `flow.spend`. */
+  costUsd = 0;
+  /** @type {string[]} */
+  logs = [];
+  /** @type {DurableFunction<Input, Output>} */
+  #durable;
+  #options;
+  #journal;
+  #determinism;
+  #attempt = new AbortController();
+  /** @type {Set<Promise<void>>} */
+  #stubs = /* @__PURE__ */ new Set();
+  /** @type {Promise<void> | undefined} */
+  #running;
+  /** @type {any} */
+  #output;
+  #seen = 0;
+  #isWriting = false;
+  #graceEnd = Number.POSITIVE_INFINITY;
+  /**
+   * @param {DurableFunction<Input, Output>} durable
+   * @param {TestOptions<NoInfer<Input>>} [options]
+   */
+  constructor(durable, options = {}) {
+    if (!durable?.definition) throw usage("a test needs the result of `defineFunction`");
+    this.#durable = durable;
+    this.#options = { ...options, input: throughJson(options.input ?? {}, "the input") };
+    this.#journal = new MemoryJournal({ now: options.now?.getTime() ?? Date.now(), calls: this.#declared() });
+    this.#journal.onWait = (wait) => this.#stub(wait);
+    this.#determinism = this.#observe();
+  }
+  get now() {
+    return new Date(this.#journal.now);
+  }
+  /**
+   * The journal since the last restart.
+   * @returns {JournalEntry[]}
+   */
+  get entries() {
+    return structuredClone(this.#journal.entries);
+  }
+  /** @returns {OpenWait[]} */
+  get waits() {
+    return Array.from(this.#journal.waits.values(), ({ request: { key, kind, value, question }, until }) => ({
+      key,
+      kind,
+      ...Number.isFinite(until) && { until: new Date(until) },
+      ...kind === "call" && { input: value },
+      ...question && { question }
+    }));
+  }
+  /** Runs the function until it waits or ends. */
+  async run() {
+    this.#running ??= this.#runAll().finally(() => {
+      this.#running = void 0;
+    });
+    await this.#running;
+  }
+  /**
+   * Lets time pass, and runs the function at each timer on the way.
+   * @param {Duration} duration
+   */
+  async advance(duration) {
+    const end = this.#journal.now + millisOf(duration, "the duration");
+    await this.run();
+    while (this.status === "waiting" && this.#nextTimer() <= end) await this.#runAtNextTimer();
+    this.#journal.skipTo(end);
+  }
+  /**
+   * Lets time pass until the function ends. Rejects unless it returns, also if it waits without a time limit.
+   * @returns {Promise<Recorded<Output>>}
+   */
+  async result() {
+    await this.run();
+    for (let count = 0; this.status === "waiting"; count++) {
+      const keys = this.waits.map(({ key }) => key).join(", ");
+      if (!Number.isFinite(this.#nextTimer()))
+        throw usage(`the function waits at ${keys}: send its signal, or give its call a stub`);
+      if (count === TIMERS_MAX)
+        throw usage(`the function waits at ${keys} after ${count} timers: use \`advance\``);
+      await this.#runAtNextTimer();
+    }
+    if (this.status !== "completed") throw this.error;
+    return this.#output;
+  }
+  /**
+   * For the double of a step, which has then taken this long.
+   * @param {Duration} duration
+   */
+  async skip(duration) {
+    const millis = millisOf(duration, "the duration");
+    for (let quiet = 0; quiet < 2; quiet = this.#isWriting ? 0 : quiet + 1) await nextTurn();
+    this.#journal.skipTo(this.#journal.now + millis);
+  }
+  /**
+   * @param {string} name
+   * @param {unknown} [data]
+   */
+  signal(name, data = null) {
+    this.#journal.signal(name, throughJson(data, `the data of the signal ${name}`));
+  }
+  /**
+   * Answers the oldest open question, or the one with this key of the journal.
+   * @param {Partial<Answer>} [answer] Approves by default.
+   * @param {string} [key]
+   */
+  answer(answer = {}, key) {
+    const value = throughJson({ approved: true, timedOut: false, ...answer }, "the answer");
+    this.#journal.end(this.#find("ask", key), { state: "completed", value });
+  }
+  /**
+   * Ends the oldest open call with this name, or the one with this key of the journal.
+   * @param {string} name
+   * @param {unknown} [output] An error fails the call.
+   */
+  endCall(name, output) {
+    const wait = this.#find("call", name);
+    if (output instanceof Error) this.#failCall(wait, output);
+    else this.#completeCall(wait, output);
+  }
+  /** @param {string} [reason] */
+  cancel(reason = "the run was cancelled") {
+    if (this.#hasEnded() || this.#journal.stopping !== void 0) return;
+    const { cancelGrace } = this.#durable.definition.steps[0];
+    if (!cancelGrace || this.#journal.length === 0)
+      return this.#end("cancelled", finalError("CANCELLED", reason));
+    this.#graceEnd = this.#journal.now + millisOf(cancelGrace, "`cancelGrace`");
+    this.#journal.stop(reason);
+  }
+  /**
+   * Replaces the code. A paused run resumes.
+   * @param {DurableFunction<Input, Output>} durable
+   */
+  deploy(durable) {
+    this.#durable = durable;
+    this.#journal.calls = this.#declared();
+    this.#determinism = this.#observe();
+    if (this.status === "paused") [this.status, this.error] = ["running", void 0];
+  }
+  /** Continues a failed or cancelled run, as `orc runs retry` does. */
+  retry() {
+    if (this.status !== "failed" && this.status !== "cancelled")
+      throw usage(`the run is ${this.status}, but only a failed or cancelled one can be retried`);
+    this.#journal.retry();
+    this.#determinism = this.#observe();
+    [this.status, this.error, this.#graceEnd] = ["running", void 0, Number.POSITIVE_INFINITY];
+  }
+  async #runAll() {
+    for (; ; ) {
+      const isWoken = this.status === "waiting" && this.#journal.length > this.#seen;
+      if (this.status === "running" || isWoken) await this.#execute();
+      else if (this.#stubs.size > 0 && this.status === "waiting") await Promise.race(this.#stubs);
+      else return;
+    }
+  }
+  async #execute() {
+    this.status = "running";
+    this.#attempt = new AbortController();
+    this.#determinism.begin();
+    const outcome = await execute(this.#host(), this.#durable.body);
+    if (this.#attempt.signal.aborted) return;
+    try {
+      if (outcome.type === "returned")
+        this.#output = throughJson(outcome.value, "the result", { code: "INVALID_OUTPUT", isStored: true });
+      await this.#determinism.judge(outcome);
+    } catch (error) {
+      this.#end("failed", error);
+      if (isNotDeterministic(error)) throw error;
+      return;
+    }
+    if (!this.#attempt.signal.aborted) this.#apply(outcome);
+  }
+  /** @param {Outcome} outcome */
+  #apply(outcome) {
+    const { stopping } = this.#journal;
+    if (outcome.type === "returned") this.#end("completed");
+    else if (outcome.type === "parked") [this.status, this.#seen] = ["waiting", outcome.seen];
+    else if (outcome.type === "diverged")
+      [this.status, this.error] = ["paused", finalError("JOURNAL_DIVERGED", outcome.message)];
+    else if (stopping === void 0) this.#end("failed", outcome.error);
+    else this.#end("cancelled", finalError("CANCELLED", stopping));
+  }
+  /** @returns {Host} */
+  #host() {
+    const journal = this.#journal;
+    const log = /* @__PURE__ */ __name((...values) => void this.logs.push(logText(values)), "log");
+    const costBefore = this.costUsd;
+    return {
+      task: this.#task(),
+      context: detachedContext({ signal: this.#attempt.signal, client: this.#options.client, log }),
+      hasEntries: journal.length > 0,
+      sync: /* @__PURE__ */ __name((request, signal) => request.entries ? this.#write(request) : journal.sync(request, signal), "sync"),
+      spend: /* @__PURE__ */ __name(async (costUsd) => this.#spend(costBefore + costUsd), "spend"),
+      pause: /* @__PURE__ */ __name((delay) => this.skip(delay), "pause"),
+      now: /* @__PURE__ */ __name(() => journal.now, "now"),
+      draining: AbortSignal.abort(),
+      observe: /* @__PURE__ */ __name((call) => this.#determinism.observe(call), "observe")
+    };
+  }
+  /** @param {SyncRequest} request */
+  async #write(request) {
+    this.#isWriting = true;
+    try {
+      const restarts = request.entries?.some(isRestart);
+      if (restarts) await this.#determinism.atRest();
+      const page = await this.#journal.sync(request);
+      if (restarts) this.#determinism = this.#observe();
+      else await this.#determinism.afterWrite();
+      return page;
+    } finally {
+      this.#isWriting = false;
+    }
+  }
+  #task() {
+    const { name } = this.#durable;
+    const payload = structuredClone(this.#options.input);
+    return { id: "task_test", name, action: name, payload, runId: "run_test", stepId: "main" };
+  }
+  /** @param {number} total */
+  #spend(total) {
+    this.costUsd = Math.max(this.costUsd, Number(total.toFixed(6)));
+    const { name, budget } = this.#durable.definition;
+    const limitUsd = budget?.run ?? budget;
+    const budgets = typeof limitUsd === "number" ? [{ scope: "run", name, limitUsd, spentUsd: this.costUsd }] : [];
+    return { stepUsd: this.costUsd, budgets };
+  }
+  /** @param {Wait} wait */
+  #stub(wait) {
+    const { kind, key, name = "", value, question } = wait.request;
+    const answer = question && this.#options.answer?.(question);
+    if (answer) this.answer(answer, key);
+    const { calls = {} } = this.#options;
+    if (kind !== "call" || !Object.hasOwn(calls, name)) return;
+    const stub = Promise.resolve(value).then(calls[name]).then((output) => this.#completeCall(wait, output)).catch((error) => this.#failCall(wait, error)).finally(() => this.#stubs.delete(stub));
+    this.#stubs.add(stub);
+  }
+  /**
+   * @param {Wait} wait
+   * @param {unknown} output
+   */
+  #completeCall(wait, output) {
+    const subject = `the output of ${wait.request.key}`;
+    const value = throughJson(output, subject, { code: "INVALID_OUTPUT", isStored: true });
+    this.#journal.end(wait, { state: "completed", value });
+  }
+  /**
+   * @param {Wait} wait
+   * @param {unknown} error
+   */
+  #failCall(wait, error) {
+    this.#journal.end(wait, { state: "failed", error: describeFailure(error).error });
+  }
+  /**
+   * @param {'ask' | 'call'} kind
+   * @param {string | undefined} nameOrKey
+   */
+  #find(kind, nameOrKey) {
+    for (const wait of this.#journal.waits.values()) {
+      const { request } = wait;
+      if (request.kind === kind && [request.name, request.key].includes(nameOrKey)) return wait;
+    }
+    throw usage(`no ${kind} ${nameOrKey ? `named ${nameOrKey} ` : ""}is open: await \`run()\` first`);
+  }
+  #nextTimer() {
+    return Math.min(this.#journal.nextTimer, this.#graceEnd);
+  }
+  async #runAtNextTimer() {
+    const time = this.#nextTimer();
+    this.#journal.skipTo(time);
+    if (time === this.#graceEnd)
+      this.#end("cancelled", finalError("CANCELLED", this.#journal.stopping ?? ""));
+    await this.run();
+  }
+  /**
+   * @param {'completed' | 'failed' | 'cancelled'} status
+   * @param {unknown} [error]
+   */
+  #end(status, error) {
+    [this.status, this.error] = [status, error];
+    this.#journal.waits.clear();
+    this.#attempt.abort(error);
+  }
+  #hasEnded() {
+    return ["completed", "failed", "cancelled"].includes(this.status);
+  }
+  #declared() {
+    return Object.keys(this.#durable.definition.steps[0].calls ?? {});
+  }
+  #observe() {
+    const { client } = this.#options;
+    return new Determinism({
+      body: this.#durable.body,
+      journal: this.#journal,
+      task: /* @__PURE__ */ __name(() => this.#task(), "task"),
+      client
+    });
+  }
+};
+
+// src/worker/stored-values.js
+init_errors();
+var FILE = "value.json";
+var BLOCK = 512;
+var [MODE, OWNER, GROUP, SIZE, TIME, CHECKSUM, TYPE, MAGIC] = [100, 108, 116, 124, 136, 148, 156, 257];
+var [encoder4, decoder2] = [new TextEncoder(), new TextDecoder()];
+async function storeValue(context, value) {
+  const { client, ref } = askerOf(context);
+  const { id, sha256, bytes } = await client.request("POST", path`/tasks/${ref.taskId}/artifacts`, {
+    query: { token: ref.token, name: `value-${randomId()}` },
+    headers: { "content-type": "application/octet-stream" },
+    body: pack(encoder4.encode(toJson(value) ?? "null")),
+    signal: context.signal
+  });
+  return { id, sha256, bytes };
+}
+__name(storeValue, "storeValue");
+async function fetchValue(context, reference) {
+  const asker = askerOf(context);
+  if (typeof reference?.id !== "string") throw usage("fetchValue needs a reference from `storeValue`");
+  const download = /* @__PURE__ */ __name((client) => client.request("GET", path`/artifacts/${reference.id}/content`, { signal: context.signal }), "download");
+  const archive = await download(context.client).catch((error) => {
+    if (!hasCode(error, "FORBIDDEN")) throw error;
+    return download(asker.client);
+  });
+  const text = /* @__PURE__ */ __name((start2, length) => decoder2.decode(archive.subarray(start2, start2 + length)), "text");
+  if (text(0, FILE.length + 1) !== `${FILE}\0`)
+    throw usage(`the artifact ${reference.id} is not from \`storeValue\``);
+  return JSON.parse(text(BLOCK, Number.parseInt(text(SIZE, TIME - SIZE), 8)));
+}
+__name(fetchValue, "fetchValue");
+function askerOf(context) {
+  const asker = context?.[ASKER];
+  if (!asker)
+    throw usage("the first argument must be the context of a handler, as in `storeValue(context, value)`");
+  return asker;
+}
+__name(askerOf, "askerOf");
+function pack(content) {
+  const archive = new Uint8Array((Math.ceil(content.length / BLOCK) + 3) * BLOCK);
+  const put = /* @__PURE__ */ __name((offset, text) => archive.set(encoder4.encode(text), offset), "put");
+  const octal = /* @__PURE__ */ __name((number, digits) => `${number.toString(8).padStart(digits, "0")}\0`, "octal");
+  put(0, FILE);
+  put(MODE, octal(420, 7));
+  put(OWNER, octal(0, 7));
+  put(GROUP, octal(0, 7));
+  put(SIZE, octal(content.length, 11));
+  put(TIME, octal(0, 11));
+  put(CHECKSUM, " ".repeat(8));
+  put(TYPE, "0");
+  put(MAGIC, "ustar\x0000");
+  const checksum = archive.subarray(0, BLOCK).reduce((sum, byte) => sum + byte, 0);
+  put(CHECKSUM, octal(checksum, 6));
+  archive.set(content, BLOCK);
+  return archive;
+}
+__name(pack, "pack");
+
+// src/worker/vars.js
+init_errors();
+init_json();
+function setVars(context, vars) {
+  const asker = (
+    /** @type {AskingContext} */
+    context?.[ASKER]
+  );
+  if (!asker?.setVars || kindOf(vars) !== "Object")
+    throw usage(
+      "setVars needs the context of a handler and an object, as in `setVars(context, { count: 1 })`"
+    );
+  asker.setVars(JSON.parse(toJson(vars) ?? "{}"));
+}
+__name(setVars, "setVars");
+
+// src/worker/worker.js
+init_errors();
+init_time();
+
+// src/worker/attempt.js
+init_errors();
+init_time();
+
+// src/worker/heartbeats.js
+init_time();
+var PER_TIMEOUT_MAX = 10;
+var Heartbeats = class {
+  static {
+    __name(this, "Heartbeats");
+  }
+  #outlet;
+  #attempt;
+  #pause;
+  #sentAt = Number.NEGATIVE_INFINITY;
+  /** @type {(() => void) | undefined} */
+  #cancelTimer;
+  /**
+   * @param {Outlet} outlet
+   * @param {AttemptRef} attempt
+   * @param {number} timeout
+   */
+  constructor(outlet, attempt, timeout) {
+    this.#outlet = outlet;
+    this.#attempt = attempt;
+    this.#pause = timeout / PER_TIMEOUT_MAX;
+  }
+  /** An early heartbeat is delayed. If it were dropped, the next one could be too late. */
+  request() {
+    const remaining = this.#sentAt + this.#pause - performance.now();
+    if (remaining <= 0) this.#send();
+    else this.#cancelTimer ??= after(remaining, () => this.#send());
+  }
+  cancel() {
+    this.#cancelTimer?.();
+    this.#cancelTimer = void 0;
+  }
+  #send() {
+    this.cancel();
+    this.#sentAt = performance.now();
+    this.#outlet.send({ type: "heartbeat", attempts: [this.#attempt] });
+    this.#outlet.link?.flush?.();
+  }
+};
+
 // src/worker/log.js
+init_time();
 var BATCH_DELAY = 50;
 var LINE_LENGTH_MAX = 16 * 1024;
 var END_LENGTH = 2048;
@@ -2709,36 +4905,6 @@ function shorten(line) {
 }
 __name(shorten, "shorten");
 
-// src/worker/turns.js
-var TURN_MAX = 10;
-var { setImmediate: setImmediate2 } = globalThis;
-var turnBegan;
-function takeTurn() {
-  return new Promise((resolve2) => {
-    defer(/* @__PURE__ */ __name(function ask2() {
-      if (turnBegan === void 0) {
-        turnBegan = performance.now();
-        defer(() => {
-          turnBegan = void 0;
-        });
-      }
-      if (performance.now() - turnBegan > TURN_MAX) defer(ask2);
-      else resolve2();
-    }, "ask"));
-  });
-}
-__name(takeTurn, "takeTurn");
-function defer(job) {
-  if (typeof setImmediate2 === "function") return void setImmediate2(job);
-  const { port1, port2 } = new MessageChannel();
-  port1.onmessage = () => {
-    port1.close();
-    job();
-  };
-  port2.postMessage(null);
-}
-__name(defer, "defer");
-
 // src/worker/attempt.js
 var OUTPUT_BYTES_MAX = 256 * 1024;
 var ANSWER_TIMEOUT = 1e4;
@@ -2753,6 +4919,9 @@ var Attempt = class {
   /** Why the handler was asked to stop. @type {TaskError | undefined} */
   #stopReason;
   #isParked = false;
+  #isLent = false;
+  /** @type {Record<string, unknown> | undefined} */
+  #vars;
   #wasInterrupted = false;
   /** On the scale of `performance.now()`. */
   #deadline = Number.POSITIVE_INFINITY;
@@ -2780,22 +4949,18 @@ var Attempt = class {
    * @param {Client} client
    */
   async run(handler, order, client) {
-    const { taskId: id, name, action, payload, runId, stepId, heartbeatTimeout } = order;
+    const { heartbeatTimeout } = order;
     const remaining = this.#outlet.timeUntil(order.deadline);
-    this.#deadline = performance.now() + remaining;
-    this.#cancelTimer = after(
-      remaining,
-      () => this.#interrupt(new TaskError("TASK_TIMEOUT", "the attempt did not end before its deadline"))
-    );
+    this.#startClock(remaining);
     if (heartbeatTimeout) this.#heartbeats = new Heartbeats(this.#outlet, this.ref, heartbeatTimeout);
     const context = this.#context(order, remaining, client);
     await takeTurn();
     if (this.#isOver) return;
     try {
       if (this.#stopReason) throw this.#stopReason;
-      const output = await handler({ id, name, action, payload, runId, stepId }, context);
+      const output = await handler(taskOf(order), context);
       if (this.#stopReason && (this.#isParked || output === void 0)) throw this.#stopReason;
-      const result = this.#stopReason ? { type: "fail", ...this.ref, ...describeFailure(this.#stopReason) } : { type: "complete", ...this.ref };
+      const result = this.#stopReason ? { type: "fail", ...this.ref, ...describeFailure(this.#stopReason) } : { type: "complete", ...this.ref, vars: this.#vars };
       this.#finish(withJson(result, "output", encodeResult(output, OUTPUT_BYTES_MAX)));
     } catch (error) {
       if (!this.#stopReason && (!isTaskError(error) || error.cause !== void 0))
@@ -2816,9 +4981,11 @@ var Attempt = class {
     if (!this.#isOver) this.#outlet.send({ type: "heartbeat", attempts: [this.ref], inTime: false });
     this.#interrupt(cancellation(reason));
   }
-  /** @param {unknown} error */
-  fail(error) {
-    const noVerdict = noVerdictOf(findTaskError(error));
+  /**
+   * @param {unknown} error
+   * @param {{ wait?: string, seen?: number, unfit?: string }} [noVerdict]
+   */
+  fail(error, noVerdict = noVerdictOf(findTaskError(error))) {
     this.#finish(JSON.stringify({ type: "fail", ...this.ref, ...describeFailure(error), ...noVerdict }));
   }
   /** Sends the log and the result, if there is one, and repeats that until `forget` is called. */
@@ -2846,7 +5013,8 @@ var Attempt = class {
    * @param {Client} client
    * @returns {AskingContext}
    */
-  #context({ attempt, attemptsMax, credential, trace }, remaining, client) {
+  #context(order, remaining, client) {
+    const { attempt, attemptsMax, credential, trace } = order;
     const controller = this.#controller;
     let own;
     return {
@@ -2868,7 +5036,45 @@ var Attempt = class {
       deadline: new Date(Date.now() + remaining),
       credential,
       trace,
-      [ASKER]: { client, ref: this.ref, park: /* @__PURE__ */ __name((reason) => this.#park(reason), "park") }
+      [ASKER]: {
+        client,
+        ref: this.ref,
+        park: /* @__PURE__ */ __name((reason) => this.#park(reason), "park"),
+        setVars: /* @__PURE__ */ __name((vars) => {
+          this.#vars = { ...this.#vars, ...vars };
+        }, "setVars"),
+        lease: /* @__PURE__ */ __name((context) => this.#lend(order, remaining, context), "lease")
+      }
+    };
+  }
+  /** @param {number} timeout */
+  #startClock(timeout) {
+    this.#deadline = performance.now() + timeout;
+    this.#cancelTimer();
+    this.#cancelTimer = after(
+      timeout,
+      () => this.#interrupt(new TaskError("TASK_TIMEOUT", "the attempt did not end before its deadline"))
+    );
+  }
+  /**
+   * @param {NodeMessage} order
+   * @param {number} timeout
+   * @param {TaskContext} context
+   * @returns {Lease}
+   */
+  #lend(order, timeout, context) {
+    if (this.#isLent) throw usage("a task has one journal, so its handler can call `withFlow` only once");
+    this.#isLent = true;
+    return {
+      task: taskOf(order),
+      hasEntries: order.journalLength > 0,
+      outlet: this.#outlet,
+      restartClock: /* @__PURE__ */ __name(() => {
+        if (this.#isOver || this.#stopReason) return;
+        this.#startClock(timeout);
+        context.deadline.setTime(Date.now() + timeout);
+      }, "restartClock"),
+      fail: /* @__PURE__ */ __name((error, ending) => this.#stopReason ? this.fail(this.#stopReason) : this.fail(error, ending), "fail")
     };
   }
   /** @param {TaskError} reason */
@@ -2906,6 +5112,10 @@ var Attempt = class {
     this.#heartbeats?.cancel();
   }
 };
+function taskOf({ taskId: id, name, action, payload, runId, stepId }) {
+  return { id, name, action, payload, runId, stepId };
+}
+__name(taskOf, "taskOf");
 function cancellation(reason) {
   return new TaskError("CANCELLED", reason, { retryable: false });
 }
@@ -3139,6 +5349,8 @@ var Outlet = class {
   link;
   /** How far the cluster's clock is ahead of this machine's, in ms. */
   clockOffset = 0;
+  /** Aborts when the worker begins to drain. */
+  drain = new AbortController();
   /** @param {() => void} onIdle Called when an attempt or message is finished. */
   constructor(onIdle) {
     this.onIdle = onIdle;
@@ -3163,7 +5375,7 @@ var Outlet = class {
 init_errors();
 init_time();
 var POLL_WAIT = 2e4;
-var RESEND_PAUSE = 1e3;
+var RESEND_PAUSE2 = 1e3;
 var ANSWERED_MAX = 1024;
 var ORDERS = { tasks: "task", cancels: "cancel", messages: "message", durable: "durable" };
 var PollLink = class {
@@ -3233,8 +5445,8 @@ var PollLink = class {
     switch (type) {
       case "complete":
       case "fail": {
-        const { wait, unfit, inTime, ...result } = body;
-        await this.#post(path`/tasks/${taskId}/${type}`, result, { query: { wait, unfit, inTime } });
+        const { wait, seen, unfit, inTime, ...result } = body;
+        await this.#post(path`/tasks/${taskId}/${type}`, result, { query: { wait, seen, unfit, inTime } });
         return this.#answer("accepted", taskId, body.token);
       }
       case "log": {
@@ -3271,7 +5483,7 @@ var PollLink = class {
     if (type === "ack" || type === "nack") receive({ type: "settled", messageId, token, stale: true });
     if (type !== "complete" && type !== "fail") return;
     if (isRefusal(error)) this.#answer("refused", taskId, token);
-    else receive({ type: "retry", taskId, token, retryAfter: RESEND_PAUSE });
+    else receive({ type: "retry", taskId, token, retryAfter: RESEND_PAUSE2 });
   }
   /**
    * @param {'accepted' | 'refused'} type
@@ -3527,6 +5739,30 @@ var Worker = class {
     this.#handlers.set(action, handler);
     this.#offerActions();
     return this;
+  }
+  /**
+   * Offers a function of `defineFunction`.
+   * @overload
+   * @param {DurableFunction} durable
+   * @returns {this}
+   */
+  /**
+   * Offers an action whose handler is a durable function.
+   * @template [Input=any]
+   * @overload
+   * @param {string} action
+   * @param {FunctionBody<Input>} body
+   * @returns {this}
+   */
+  /**
+   * @param {any} first
+   * @param {any} [body]
+   * @param {unknown} [options]
+   */
+  function(first, body, options) {
+    if (options) throw usage(`pass the options of ${first} to \`defineFunction\``);
+    const { name, handler } = first?.handler ? first : defineFunction(first, body);
+    return this.task(name, handler);
   }
   /**
    * Handles the messages of a type, or with `*` those of all other types.
@@ -3810,6 +6046,7 @@ var Worker = class {
   #drain() {
     if (this.#isDraining || this.#life.signal.aborted) return;
     this.#isDraining = true;
+    this.#outlet.drain.abort();
     const { drainTimeout } = this.#options;
     this.#cancelDrainTimeout = after(drainTimeout, () => {
       if (this.#isIdle()) return this.#end();
@@ -5120,8 +7357,8 @@ var StateManager = class extends Emitter {
     const expression = new RegExp(keyPattern);
     return this.#observe("watcher", callback, (change, watcherId) => {
       if (change.key.search(expression) < 0) return void 0;
-      const copy = structuredClone(change);
-      return condition(copy.newValue, copy.oldValue) ? callback({ ...copy, watcherId }) : void 0;
+      const copy2 = structuredClone(change);
+      return condition(copy2.newValue, copy2.oldValue) ? callback({ ...copy2, watcherId }) : void 0;
     });
   }
   /**
@@ -6068,6 +8305,7 @@ __name(preset, "preset");
   Client,
   ComponentCoordinator,
   ComponentState,
+  FunctionTest,
   MessageType,
   OrcError,
   OrchestratorFactory,
@@ -6075,6 +8313,7 @@ __name(preset, "preset");
   StateManager,
   StateOperation,
   StateType,
+  StepError,
   StepState,
   SystemOrchestrator,
   TaskError,
@@ -6084,5 +8323,11 @@ __name(preset, "preset");
   Worker,
   WorkflowManager,
   WorkflowState,
-  ask
+  ask,
+  checkFunctions,
+  defineFunction,
+  fetchValue,
+  setVars,
+  storeValue,
+  withFlow
 });

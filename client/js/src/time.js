@@ -121,6 +121,12 @@ export class TimeLimit {
     this.#cancelTimer = after(delay, () => this.#controller.abort(new Error('no answer in time')));
   }
 
+  /** Aborts the signal now. */
+  abort() {
+    this.release();
+    this.#controller.abort();
+  }
+
   release() {
     this.#cancelTimer();
     for (const unlink of this.#unlinks) unlink();

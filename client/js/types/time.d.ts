@@ -55,6 +55,8 @@ export declare class TimeLimit {
     get signal(): AbortSignal;
     /** @param {number} delay */
     restart(delay: number): void;
+    /** Aborts the signal now. */
+    abort(): void;
     release(): void;
 }
 /** A promise that other code resolves. */

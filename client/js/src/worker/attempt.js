@@ -1,6 +1,6 @@
 // One attempt of a task, from its start until the cluster has accepted or refused its result.
 
-import { findTaskError, isTaskError, noVerdictOf, TaskError } from '../errors.js';
+import { findTaskError, isTaskError, noVerdictOf, TaskError, usage } from '../errors.js';
 import { after } from '../time.js';
 import { Heartbeats } from './heartbeats.js';
 import { AttemptLog } from './log.js';
@@ -11,6 +11,7 @@ import { takeTurn } from './turns.js';
 
 /** @import { Client } from '../client/client.js' */
 /** @import { TraceContext } from '../client/wire.js' */
+/** @import { Lease } from '../functions/handler.js' */
 /** @import { Outlet } from './outlet.js' */
 /** @import { NodeMessage } from './protocol.js' */
 /** @import { AskingContext } from './questions.js' */
@@ -60,6 +61,9 @@ export class Attempt {
   /** Why the handler was asked to stop. @type {TaskError | undefined} */
   #stopReason;
   #isParked = false;
+  #isLent = false;
+  /** @type {Record<string, unknown> | undefined} */
+  #vars;
   #wasInterrupted = false;
   /** On the scale of `performance.now()`. */
   #deadline = Number.POSITIVE_INFINITY;
@@ -89,24 +93,21 @@ export class Attempt {
    * @param {Client} client
    */
   async run(handler, order, client) {
-    const { taskId: id, name, action, payload, runId, stepId, heartbeatTimeout } = order;
+    const { heartbeatTimeout } = order;
     const remaining = this.#outlet.timeUntil(order.deadline);
-    this.#deadline = performance.now() + remaining;
-    this.#cancelTimer = after(remaining, () =>
-      this.#interrupt(new TaskError('TASK_TIMEOUT', 'the attempt did not end before its deadline')),
-    );
+    this.#startClock(remaining);
     if (heartbeatTimeout) this.#heartbeats = new Heartbeats(this.#outlet, this.ref, heartbeatTimeout);
     const context = this.#context(order, remaining, client);
     await takeTurn();
     if (this.#isOver) return;
     try {
       if (this.#stopReason) throw this.#stopReason;
-      const output = await handler({ id, name, action, payload, runId, stepId }, context);
+      const output = await handler(taskOf(order), context);
       if (this.#stopReason && (this.#isParked || output === undefined)) throw this.#stopReason;
       // A handler that was asked to stop may return partial work. Cleanup can read it, but the attempt fails.
       const result = this.#stopReason
         ? { type: 'fail', ...this.ref, ...describeFailure(this.#stopReason) }
-        : { type: 'complete', ...this.ref };
+        : { type: 'complete', ...this.ref, vars: this.#vars };
       this.#finish(withJson(result, 'output', encodeResult(output, OUTPUT_BYTES_MAX)));
     } catch (error) {
       if (!this.#stopReason && (!isTaskError(error) || error.cause !== undefined))
@@ -131,9 +132,11 @@ export class Attempt {
     this.#interrupt(cancellation(reason));
   }
 
-  /** @param {unknown} error */
-  fail(error) {
-    const noVerdict = noVerdictOf(findTaskError(error));
+  /**
+   * @param {unknown} error
+   * @param {{ wait?: string, seen?: number, unfit?: string }} [noVerdict]
+   */
+  fail(error, noVerdict = noVerdictOf(findTaskError(error))) {
     this.#finish(JSON.stringify({ type: 'fail', ...this.ref, ...describeFailure(error), ...noVerdict }));
   }
 
@@ -165,7 +168,8 @@ export class Attempt {
    * @param {Client} client
    * @returns {AskingContext}
    */
-  #context({ attempt, attemptsMax, credential, trace }, remaining, client) {
+  #context(order, remaining, client) {
+    const { attempt, attemptsMax, credential, trace } = order;
     const controller = this.#controller;
     /** @type {Client | undefined} */
     let own;
@@ -189,7 +193,46 @@ export class Attempt {
       deadline: new Date(Date.now() + remaining),
       credential,
       trace,
-      [ASKER]: { client, ref: this.ref, park: (reason) => this.#park(reason) },
+      [ASKER]: {
+        client,
+        ref: this.ref,
+        park: (reason) => this.#park(reason),
+        setVars: (vars) => {
+          this.#vars = { ...this.#vars, ...vars };
+        },
+        lease: (context) => this.#lend(order, remaining, context),
+      },
+    };
+  }
+
+  /** @param {number} timeout */
+  #startClock(timeout) {
+    this.#deadline = performance.now() + timeout;
+    this.#cancelTimer();
+    this.#cancelTimer = after(timeout, () =>
+      this.#interrupt(new TaskError('TASK_TIMEOUT', 'the attempt did not end before its deadline')),
+    );
+  }
+
+  /**
+   * @param {NodeMessage} order
+   * @param {number} timeout
+   * @param {TaskContext} context
+   * @returns {Lease}
+   */
+  #lend(order, timeout, context) {
+    if (this.#isLent) throw usage('a task has one journal, so its handler can call `withFlow` only once');
+    this.#isLent = true;
+    return {
+      task: taskOf(order),
+      hasEntries: order.journalLength > 0,
+      outlet: this.#outlet,
+      restartClock: () => {
+        if (this.#isOver || this.#stopReason) return;
+        this.#startClock(timeout);
+        context.deadline.setTime(Date.now() + timeout);
+      },
+      fail: (error, ending) => (this.#stopReason ? this.fail(this.#stopReason) : this.fail(error, ending)),
     };
   }
 
@@ -233,6 +276,14 @@ export class Attempt {
     this.#cancelTimer();
     this.#heartbeats?.cancel();
   }
+}
+
+/**
+ * @param {NodeMessage} order
+ * @returns {AssignedTask}
+ */
+function taskOf({ taskId: id, name, action, payload, runId, stepId }) {
+  return { id, name, action, payload, runId, stepId };
 }
 
 /** @param {string} reason */

@@ -6,6 +6,8 @@ export class Outlet {
   link;
   /** How far the cluster's clock is ahead of this machine's, in ms. */
   clockOffset = 0;
+  /** Aborts when the worker begins to drain. */
+  drain = new AbortController();
 
   /** @param {() => void} onIdle Called when an attempt or message is finished. */
   constructor(onIdle) {

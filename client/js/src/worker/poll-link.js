@@ -86,8 +86,8 @@ export class PollLink {
       case 'complete':
       case 'fail': {
         // Nodes of release 0.3.0 ignore these fields in the query, but not in the body.
-        const { wait, unfit, inTime, ...result } = body;
-        await this.#post(path`/tasks/${taskId}/${type}`, result, { query: { wait, unfit, inTime } });
+        const { wait, seen, unfit, inTime, ...result } = body;
+        await this.#post(path`/tasks/${taskId}/${type}`, result, { query: { wait, seen, unfit, inTime } });
         return this.#answer('accepted', taskId, body.token);
       }
       case 'log': {

@@ -4,6 +4,7 @@ import { path } from '../client/address.js';
 import { TaskError, usage } from '../errors.js';
 
 /** @import { Client } from '../client/client.js' */
+/** @import { Lease } from '../functions/handler.js' */
 /** @import { TaskContext } from './attempt.js' */
 
 /**
@@ -29,6 +30,8 @@ export const ASKER = Symbol('asker');
  * @property {Client} client
  * @property {{ taskId: string, token: number }} ref
  * @property {(reason: TaskError) => void} [park] Decides the result of the attempt, and aborts its signal.
+ * @property {(context: TaskContext) => Lease} [lease] Lends the attempt to a durable function.
+ * @property {(vars: Record<string, unknown>) => void} [setVars]
  * @property {Promise<unknown>} [sent] Settles when all questions so far have reached the cluster.
  */
 

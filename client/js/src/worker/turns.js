@@ -27,8 +27,16 @@ export function takeTurn() {
   });
 }
 
+/**
+ * Resolves after all promise reactions that are due now.
+ * @returns {Promise<void>}
+ */
+export function nextTurn() {
+  return new Promise(defer);
+}
+
 /** @param {() => void} job */
-function defer(job) {
+export function defer(job) {
   if (typeof setImmediate === 'function') return void setImmediate(job);
   // A browser delays the timers of a hidden page by up to a minute.
   const { port1, port2 } = new MessageChannel();

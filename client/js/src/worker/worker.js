@@ -4,6 +4,7 @@ import { path } from '../client/address.js';
 import { transportOf } from '../client/client.js';
 import { problemError } from '../client/response.js';
 import { hasCode, messageOf, OrcError, printWarning, TaskError, usage } from '../errors.js';
+import { defineFunction } from '../functions/definition.js';
 import { isNode, onTermination, randomId } from '../platform/index.js';
 import { after, backoff, Latch, onAbort, sleep, within } from '../time.js';
 import { Attempt } from './attempt.js';
@@ -16,6 +17,8 @@ import { SocketLink } from './socket-link.js';
 
 /** @import { Client } from '../client/client.js' */
 /** @import { Leader } from '../client/leader.js' */
+/** @import { DurableFunction } from '../functions/definition.js' */
+/** @import { FunctionBody } from '../functions/flow.js' */
 /** @import { TaskHandler } from './attempt.js' */
 /** @import { MessageHandler } from './inbox.js' */
 /** @import { Link, NodeMessage, Registration } from './protocol.js' */
@@ -112,6 +115,31 @@ export class Worker {
     this.#handlers.set(action, handler);
     this.#offerActions();
     return this;
+  }
+
+  /**
+   * Offers a function of `defineFunction`.
+   * @overload
+   * @param {DurableFunction} durable
+   * @returns {this}
+   */
+  /**
+   * Offers an action whose handler is a durable function.
+   * @template [Input=any]
+   * @overload
+   * @param {string} action
+   * @param {FunctionBody<Input>} body
+   * @returns {this}
+   */
+  /**
+   * @param {any} first
+   * @param {any} [body]
+   * @param {unknown} [options]
+   */
+  function(first, body, options) {
+    if (options) throw usage(`pass the options of ${first} to \`defineFunction\``);
+    const { name, handler } = first?.handler ? first : defineFunction(first, body);
+    return this.task(name, handler);
   }
 
   /**
@@ -421,6 +449,7 @@ export class Worker {
   #drain() {
     if (this.#isDraining || this.#life.signal.aborted) return;
     this.#isDraining = true;
+    this.#outlet.drain.abort();
     const { drainTimeout } = this.#options;
     this.#cancelDrainTimeout = after(drainTimeout, () => {
       if (this.#isIdle()) return this.#end();

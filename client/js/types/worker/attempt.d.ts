@@ -81,8 +81,15 @@ export declare class Attempt {
     cancelUnknown(reason: string): void;
     /** @param {string} reason */
     cancel(reason: string): void;
-    /** @param {unknown} error */
-    fail(error: unknown): void;
+    /**
+     * @param {unknown} error
+     * @param {{ wait?: string, seen?: number, unfit?: string }} [noVerdict]
+     */
+    fail(error: unknown, noVerdict?: {
+        wait?: string;
+        seen?: number;
+        unfit?: string;
+    }): void;
     /** Sends the log and the result, if there is one, and repeats that until `forget` is called. */
     report(): void;
     /** @param {number} delay */

@@ -7,6 +7,8 @@ export declare class Outlet {
     link: Link | undefined;
     /** How far the cluster's clock is ahead of this machine's, in ms. */
     clockOffset: number;
+    /** Aborts when the worker begins to drain. */
+    drain: AbortController;
     /** @param {() => void} onIdle Called when an attempt or message is finished. */
     constructor(onIdle: () => void);
     /**

@@ -1,5 +1,6 @@
 import { TaskError } from '../errors.js';
 import type { Client } from '../client/client.js';
+import type { Lease } from '../functions/handler.js';
 import type { TaskContext } from './attempt.js';
 export type Question = {
     prompt: string;
@@ -38,6 +39,7 @@ export type Answer = {
     data?: any;
 };
 /** @import { Client } from '../client/client.js' */
+/** @import { Lease } from '../functions/handler.js' */
 /** @import { TaskContext } from './attempt.js' */
 /**
  * @typedef {object} Question
@@ -65,6 +67,11 @@ export type Asker = {
      */
     park?: (reason: TaskError) => void;
     /**
+     * Lends the attempt to a durable function.
+     */
+    lease?: (context: TaskContext) => Lease;
+    setVars?: (vars: Record<string, unknown>) => void;
+    /**
      * Settles when all questions so far have reached the cluster.
      */
     sent?: Promise<unknown>;
@@ -77,6 +84,8 @@ export type AskingContext = TaskContext & {
  * @property {Client} client
  * @property {{ taskId: string, token: number }} ref
  * @property {(reason: TaskError) => void} [park] Decides the result of the attempt, and aborts its signal.
+ * @property {(context: TaskContext) => Lease} [lease] Lends the attempt to a durable function.
+ * @property {(vars: Record<string, unknown>) => void} [setVars]
  * @property {Promise<unknown>} [sent] Settles when all questions so far have reached the cluster.
  */
 /** @typedef {TaskContext & { [ASKER]?: Asker }} AskingContext */

@@ -1,4 +1,6 @@
 import type { Client } from '../client/client.js';
+import type { DurableFunction } from '../functions/definition.js';
+import type { FunctionBody } from '../functions/flow.js';
 import type { TaskHandler } from './attempt.js';
 import type { MessageHandler } from './inbox.js';
 export type WorkerOptions = {
@@ -50,6 +52,46 @@ export declare class Worker {
      * @param {TaskHandler<Payload>} handler
      */
     task<Payload = any>(action: string, handler: TaskHandler<Payload>): this;
+    /**
+     * Offers a function of `defineFunction`.
+     * @overload
+     * @param {DurableFunction} durable
+     * @returns {this}
+     */
+    /**
+     * Offers an action whose handler is a durable function.
+     * @template [Input=any]
+     * @overload
+     * @param {string} action
+     * @param {FunctionBody<Input>} body
+     * @returns {this}
+     */
+    /**
+     * @param {any} first
+     * @param {any} [body]
+     * @param {unknown} [options]
+     */
+    function(durable: DurableFunction): this;
+    /**
+     * Offers a function of `defineFunction`.
+     * @overload
+     * @param {DurableFunction} durable
+     * @returns {this}
+     */
+    /**
+     * Offers an action whose handler is a durable function.
+     * @template [Input=any]
+     * @overload
+     * @param {string} action
+     * @param {FunctionBody<Input>} body
+     * @returns {this}
+     */
+    /**
+     * @param {any} first
+     * @param {any} [body]
+     * @param {unknown} [options]
+     */
+    function<Input = any>(action: string, body: FunctionBody<Input>): this;
     /**
      * Handles the messages of a type, or with `*` those of all other types.
      * @template [Payload=any]

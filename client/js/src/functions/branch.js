@@ -1,0 +1,339 @@
+// One branch of a function: it gives its calls their keys, and replays or records them.
+
+import { nextTurn } from '../worker/turns.js';
+import { KEY_BYTES_MAX } from './entries.js';
+import { prefixOf, segmentOf } from './keys.js';
+import { exceeds, finalError, misuse, StepError } from './values.js';
+
+/** @import { EntryKind, JournalEntry, NewEntry } from './entries.js' */
+/** @import { Execution } from './execution.js' */
+
+/**
+ * @typedef {object} Call
+ * @property {string} name
+ * @property {EntryKind | 'fork'} kind A fork of `all` or `map` has no entry.
+ * @property {string} [key] The explicit key.
+ * @property {string} [digest]
+ * @property {boolean} [ignoresStop] The call also happens in a function that has yet to throw its cancellation.
+ */
+
+/** @typedef {{ type: 'returned', value: unknown } | { type: 'threw', error: unknown }} Result */
+/** @typedef {(content: Omit<NewEntry, 'key' | 'kind' | 'begunAfter'>) => Promise<JournalEntry>} Writer */
+
+export class Branch {
+  /** The calls of a stopped branch never settle. */
+  isStopped = false;
+  /** Whether the branch has thrown a cancellation, and may clean up. */
+  hasThrown = false;
+  /** The highest number of an entry whose result the branch or one of its own has got. */
+  lastResult = 0;
+  /** Set when a race is about to stop this branch. */
+  isLosing = false;
+  /** @type {Branch | undefined} */
+  #parent;
+  /** @type {Set<Branch>} */
+  #children = new Set();
+  /** @type {Map<string, number>} */
+  #counts = new Map();
+  /** The explicit keys that were used. @type {Set<string>} */
+  #used = new Set();
+  /** Whether each open call has an explicit key, by its key. @type {Map<string, boolean>} */
+  #open = new Map();
+  /** How many open calls await a step, a write or a turn. */
+  #workCount = 0;
+  /** @type {Set<JournalEntry>} */
+  #waits = new Set();
+  #hasEnded = false;
+  #onAllClosed = () => {};
+  /** @type {AbortController | undefined} */
+  #controller;
+
+  /**
+   * @param {Execution} execution
+   * @param {{ parent: Branch, fork: string, position: number }} [origin]
+   */
+  constructor(execution, origin) {
+    this.execution = execution;
+    this.prefix = origin ? prefixOf(origin.fork, origin.position) : '';
+    this.#parent = origin?.parent;
+    this.isStopped = this.#parent?.isStopped ?? false;
+    if (this.#parent) this.#parent.#children.add(this);
+  }
+
+  /** Aborts when the branch is stopped. */
+  get abortSignal() {
+    this.#controller ??= new AbortController();
+    if (this.isStopped) this.#abort();
+    return this.#controller.signal;
+  }
+
+  /**
+   * Runs the code of the branch.
+   * @param {(branch: Branch) => unknown} code
+   * @returns {Promise<Result>}
+   */
+  async run(code) {
+    if (this.isStopped) return never();
+    this.#update();
+    /** @type {Result} */
+    let result;
+    try {
+      result = { type: 'returned', value: await code(this) };
+    } catch (error) {
+      result = { type: 'threw', error };
+      if (this.#open.size > 0 || this.#used.size > 0) await this.#finishCalls();
+    }
+    const [open] = this.#open.keys();
+    if (open)
+      this.refuse(`the code returned before ${open} had ended: await each call, or use \`flow.race\``);
+    if (this.isStopped) return never();
+    this.#hasEnded = true;
+    this.#update();
+    if (this.#parent) this.#parent.#children.delete(this);
+    return result;
+  }
+
+  /** @param {unknown} [reason] */
+  stop(reason) {
+    if (this.isStopped) return;
+    this.isStopped = true;
+    for (const child of this.#children) child.stop(reason);
+    for (const entry of this.#waits) this.execution.waits.delete(entry);
+    if (this.#parent) this.#parent.#children.delete(this);
+    this.#update();
+    this.#abort(reason);
+  }
+
+  /**
+   * Ends the task because of a mistake that depends on timing. If the function could catch it, replays would differ.
+   * @param {string} message
+   */
+  refuse(message) {
+    if (!this.isStopped) this.execution.abort(misuse(message));
+    // The execution may have been over already.
+    this.stop();
+  }
+
+  /**
+   * Gives a call its key, and keeps it open while `act` runs.
+   * @template T
+   * @param {Call} call
+   * @param {(key: string, entry: JournalEntry | undefined) => Promise<T>} act
+   * @returns {Promise<T>}
+   */
+  async open(call, act) {
+    const key = this.#keyOf(call);
+    const entry = this.execution.journal.last(key);
+    const { kind, digest } = call;
+    const isKeyed = call.key !== undefined;
+    if (!this.isStopped) this.execution.host.observe?.({ prefix: this.prefix, key, kind, digest, isKeyed });
+    this.#check(key, call, entry);
+    if (this.isStopped) return never();
+    this.#open.set(key, isKeyed);
+    this.#update();
+    try {
+      return await act(key, entry);
+    } finally {
+      if (this.isStopped) await never();
+      this.#open.delete(key);
+      this.#update();
+      if (this.#open.size === 0) this.#onAllClosed();
+    }
+  }
+
+  /**
+   * Returns the entry that ends a call, or throws its failure. `begin` does the work if nothing is recorded.
+   * @param {Call & { kind: EntryKind }} call
+   * @param {(write: Writer, key: string) => Promise<JournalEntry>} begin
+   */
+  record(call, begin) {
+    return this.open(call, async (key, recorded) => {
+      let entry = recorded ?? (await this.#begin(key, call, begin));
+      if (entry.state === 'started') {
+        const message = `${key} has effects and was interrupted: check whether they took place`;
+        const error = { code: 'OUTCOME_UNKNOWN', message, retryable: false };
+        entry = await this.#writer(key, call, entry.begunAfter)({ state: 'failed', error });
+      }
+      if (entry.state === 'waiting') entry = await this.#wait(entry);
+      return this.accept(entry);
+    });
+  }
+
+  /**
+   * Takes note of a result, and throws it if it is a failure.
+   * @param {JournalEntry} entry
+   */
+  accept(entry) {
+    const { number, key, state, error } = entry;
+    this.lastResult = Math.max(this.lastResult, number);
+    this.hasThrown ||= state === 'cancelled';
+    if (state === 'cancelled')
+      throw new StepError(key, { message: 'cancelled', ...error, code: 'CANCELLED' });
+    if (state === 'completed' || state === 'timedOut') return entry;
+    throw new StepError(key, error ?? { code: 'INTERNAL', message: `${key} has the state ${state}` });
+  }
+
+  /**
+   * @param {NewEntry} entry
+   * @param {() => number[]} [drop]
+   * @returns {Promise<JournalEntry>}
+   */
+  write(entry, drop) {
+    const { host, journal } = this.execution;
+    return host.isDry ? never() : this.send(journal.write({ entry, branch: this, drop }));
+  }
+
+  /**
+   * Awaits a call of the host. Its failure ends the execution.
+   * @template T
+   * @param {Promise<T>} answer
+   */
+  send(answer) {
+    return this.work(
+      answer.catch((error) => {
+        this.execution.abort(error);
+        return never();
+      }),
+    );
+  }
+
+  /**
+   * Keeps the branch busy until the promise settles.
+   * @template T
+   * @param {Promise<T>} promise
+   */
+  async work(promise) {
+    this.#workCount++;
+    this.#update();
+    try {
+      return await promise;
+    } finally {
+      if (this.isStopped) await never();
+      this.#workCount--;
+      this.#update();
+    }
+  }
+
+  /** Begins no work in a branch that has diverged or lost a race by the end of this turn. */
+  async beforeWork() {
+    await this.work(nextTurn());
+    for (let /** @type {Branch | undefined} */ branch = this; branch; branch = branch.#parent)
+      if (branch.isLosing) await never();
+  }
+
+  /** @param {Call} call */
+  #keyOf({ name, key }) {
+    if (typeof name !== 'string' || name === '')
+      throw misuse(`the first argument is a ${typeof name}, but must be the name of the step`);
+    if (key !== undefined && typeof key !== 'string')
+      throw misuse(`the key of ${name} is a ${typeof key}, but must be text`);
+    const count = this.#counts.get(name) ?? 0;
+    const path = this.prefix + segmentOf(name, key ?? count);
+    if (exceeds(path, KEY_BYTES_MAX))
+      throw misuse(`the key ${path} has more than ${KEY_BYTES_MAX} bytes: shorten its names`);
+    if (key === undefined) this.#counts.set(name, count + 1);
+    return path;
+  }
+
+  /**
+   * Ends the execution if a call must not happen.
+   * @param {string} key
+   * @param {Call} call
+   * @param {JournalEntry | undefined} entry
+   */
+  #check(key, call, entry) {
+    if (this.isStopped) return;
+    if (this.#hasEnded) return this.refuse(`${key} uses the flow of a branch that has ended`);
+    const [other] = this.#open;
+    if (other && !(other[1] && call.key !== undefined)) {
+      const remedy =
+        'await one call after the other, use the flow of a branch of `flow.all`, or give both a `key`';
+      return this.refuse(`${key} began while ${other[0]} was open: ${remedy}`);
+    }
+    if (this.#used.has(key)) return this.refuse(`${key} was used before: give each call a key of its own`);
+    if (call.key !== undefined) this.#used.add(key);
+    if (!entry) return;
+    if (entry.kind !== call.kind)
+      this.diverge(key, `was recorded as a ${entry.kind}, but is now a ${call.kind}`);
+    else if ((entry.digest ?? '') !== (call.digest ?? ''))
+      this.diverge(key, 'was recorded with other arguments');
+  }
+
+  /**
+   * @param {string} key
+   * @param {string} difference
+   */
+  diverge(key, difference) {
+    const message = `${key} ${difference}: restore the code or rename the step, and resume the run`;
+    this.execution.end({ type: 'diverged', key, message });
+  }
+
+  /**
+   * @param {string} key
+   * @param {Call & { kind: EntryKind }} call
+   * @param {(write: Writer, key: string) => Promise<JournalEntry>} begin
+   */
+  async #begin(key, call, begin) {
+    const { host, journal } = this.execution;
+    if (host.isDry) return never();
+    const write = this.#writer(key, call, journal.seen);
+    if (call.kind === 'step') await this.beforeWork();
+    if (journal.stopping === undefined || this.hasThrown || call.ignoresStop) return begin(write, key);
+    return write({ state: 'cancelled', error: { code: 'CANCELLED', message: journal.stopping } });
+  }
+
+  /**
+   * @param {string} key
+   * @param {Call & { kind: EntryKind }} call
+   * @param {number} begunAfter
+   * @returns {Writer}
+   */
+  #writer(key, { kind, digest }, begunAfter) {
+    return (content) => this.write({ key, kind, digest, begunAfter, ...content });
+  }
+
+  /** @param {JournalEntry} waiting */
+  async #wait(waiting) {
+    const { journal, waits } = this.execution;
+    if (this.isStopped) return never();
+    for (const set of [this.#waits, waits]) set.add(waiting);
+    this.#update();
+    const entry = await journal.endOf(waiting.key);
+    for (const set of [this.#waits, waits]) set.delete(waiting);
+    return entry;
+  }
+
+  /** As after a fork, an error leaves the branch only when the overlapping calls, and those that follow them, have ended. */
+  async #finishCalls() {
+    do {
+      if (this.#open.size > 0)
+        await new Promise((resolve) => {
+          this.#onAllClosed = () => resolve(undefined);
+        });
+      await this.work(nextTurn());
+    } while (this.#open.size > 0);
+  }
+
+  #update() {
+    const { execution } = this;
+    const isLive = !this.isStopped && !this.#hasEnded;
+    if (isLive && (this.#open.size === 0 || this.#workCount > 0)) execution.busy.add(this);
+    else execution.busy.delete(this);
+    execution.scheduleReview();
+  }
+
+  /** @param {unknown} [reason] */
+  #abort(reason) {
+    this.#controller?.abort(
+      reason ?? finalError('CANCELLED', 'the result of this branch is no longer needed'),
+    );
+  }
+}
+
+/**
+ * A shared promise would keep all its callers from the garbage collector.
+ * @returns {Promise<never>}
+ */
+export function never() {
+  return new Promise(() => {});
+}

@@ -1,0 +1,211 @@
+// The engine of durable functions. docs/reference/journal.md has the rules that it follows.
+//
+// An execution runs a function from its first line. The function is a tree of branches (branch.js), whose calls
+// return recorded results or write new entries (journal.js). All contact with the cluster goes through a `Host`.
+//
+// A branch is busy, or it is blocked because all its open calls are waits or forks. An execution is in one state:
+//
+//   working   A branch is busy. If another one waits, a poll watches the journal for the end of that wait.
+//   resting   No branch is busy. With a long journal, one poll waits for news, because a replay would cost more.
+//   over      It has an outcome. The function has returned, thrown or restarted, or the engine has stopped it.
+//
+// Invariants:
+//
+//   1. The function gets only values that the host has answered, so a replay sees the same.
+//   2. The calls of a stopped branch never settle. Parking, a divergence, a lost attempt and a lost race are
+//      therefore no errors that the function could catch. The garbage collector frees its frames.
+//   3. A branch that awaits a step or a write is busy, so an execution parks only when all is recorded.
+//   4. The state is reviewed in a turn of the event loop of its own, after all promise reactions have run.
+//   5. No call takes time that grows with the journal.
+//
+// The engine assumes that a function makes the same calls when it gets the same results. The digests of arguments
+// show most violations, and the test kit shows others.
+//
+// Example: `await flow.step('mail', send); await flow.signal('stop')`. The first execution writes `mail#0` as
+// completed and `stop#0` as waiting. Its only branch is then blocked, so it parks. After the signal, a second
+// execution reads three entries, and returns from both calls without a write.
+
+import { onAbort, sleep, TimeLimit } from '../time.js';
+import { defer } from '../worker/turns.js';
+import { Branch } from './branch.js';
+import { Flow } from './flow.js';
+import { Journal } from './journal.js';
+import { Meter } from './meter.js';
+
+/** @import { AssignedTask, TaskContext } from '../worker/attempt.js' */
+/** @import { JournalEntry, JournalPage, SyncRequest } from './entries.js' */
+/** @import { FunctionBody } from './flow.js' */
+/** @import { Spending } from './meter.js' */
+
+/**
+ * The seam between the engine and a cluster, the test kit or a dry run. A call rejects only if it must not be repeated.
+ * @typedef {object} Host
+ * @property {AssignedTask} task
+ * @property {TaskContext} context Its signal interrupts the execution.
+ * @property {boolean} hasEntries
+ * @property {(request: SyncRequest, signal: AbortSignal) => Promise<JournalPage>} sync
+ * @property {(costUsd: number, signal: AbortSignal) => Promise<Spending>} spend Reports the total of this attempt.
+ * @property {(delay: number, signal: AbortSignal) => Promise<void>} pause Between the attempts of a step.
+ * @property {() => number} now The time of the cluster.
+ * @property {AbortSignal} draining Once it aborts, a function that only waits parks at once.
+ * @property {boolean} [isDry] A call without a recorded result blocks. Nothing is executed or written.
+ * @property {(call: ObservedCall) => void} [observe]
+ */
+
+/** @typedef {{ prefix: string, key: string, kind: string, digest?: string, isKeyed: boolean }} ObservedCall */
+
+/**
+ * `aborted` is a failure that the function has not seen: a misused `Flow`, a refused write, or an interruption.
+ * @typedef {{ type: 'returned', value: unknown }
+ *   | { type: 'threw' | 'aborted', error: unknown }
+ *   | { type: 'parked', seen: number }
+ *   | { type: 'diverged', key: string, message: string }} Outcome
+ */
+
+/** @typedef {Outcome | { type: 'restarted' }} Ending */
+
+/** The answers to writes also bring news, so a poll begins only after this long without any. */
+const WATCH_DELAY = 20;
+const WATCH_WAIT = 20_000;
+const LINGER_ENTRIES_MIN = 100;
+const LINGER_MAX = 5000;
+
+/**
+ * Executes a function for one attempt, and again after each `restart`.
+ * @param {Host} host
+ * @param {FunctionBody} body
+ * @returns {Promise<Outcome>}
+ */
+export async function execute(host, body) {
+  const life = new TimeLimit(Number.POSITIVE_INFINITY, host.context.signal);
+  const journal = new Journal(host, life.signal);
+  const meter = new Meter(host, life.signal);
+  try {
+    if (host.hasEntries) await journal.load();
+    for (;;) {
+      const ending = await new Execution(host, journal, meter).run(body);
+      if (ending.type !== 'restarted') return ending;
+    }
+  } catch (error) {
+    return { type: 'aborted', error };
+  } finally {
+    life.abort();
+  }
+}
+
+export class Execution {
+  /** @type {Set<Branch>} */
+  busy = new Set();
+  /** The `waiting` entries that branches await. @type {Set<JournalEntry>} */
+  waits = new Set();
+  /** The functions of steps that have not ended. @type {Set<Promise<unknown>>} */
+  steps = new Set();
+  #root = new Branch(this);
+  #life = new AbortController();
+  /** @type {PromiseWithResolvers<Ending>} */
+  #ending = Promise.withResolvers();
+  #isOver = false;
+  #isReviewDue = false;
+  #isWatching = false;
+  #isLingering = false;
+  /** The last number of the journal when the execution last lingered. */
+  #lingeredAt = -1;
+
+  /**
+   * @param {Host} host
+   * @param {Journal} journal
+   * @param {Meter} meter
+   */
+  constructor(host, journal, meter) {
+    this.host = host;
+    this.journal = journal;
+    this.meter = meter;
+  }
+
+  /** @param {FunctionBody} body */
+  async run(body) {
+    const { context, task } = this.host;
+    const forget = onAbort(context.signal, () => this.abort(context.signal.reason));
+    const input = this.journal.restart ? (this.journal.restart.value ?? null) : task.payload;
+    this.#root.run((branch) => body(input, new Flow(branch))).then((result) => this.end(result));
+    const ending = await this.#ending.promise;
+    forget();
+    // Like any handler that was asked to stop, the function keeps its attempt until its work has ended.
+    if (context.signal.aborted) await Promise.allSettled(this.steps);
+    return ending;
+  }
+
+  /**
+   * Only the first ending counts.
+   * @param {Ending} ending
+   */
+  end(ending) {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    if (ending.type !== 'returned' && ending.type !== 'threw')
+      this.#root.stop(this.host.context.signal.reason);
+    if (this.#isWatching || this.#isLingering) this.#life.abort();
+    this.#ending.resolve(ending);
+  }
+
+  /** @param {unknown} error */
+  abort(error) {
+    this.end({ type: 'aborted', error });
+  }
+
+  /** Called after each change of `busy`. */
+  scheduleReview() {
+    if (this.#isReviewDue || (this.busy.size > 0 && this.waits.size === 0)) return;
+    this.#isReviewDue = true;
+    defer(() => {
+      this.#isReviewDue = false;
+      if (!this.#isOver) this.#review().catch((error) => this.abort(error));
+    });
+  }
+
+  async #review() {
+    if (this.busy.size > 0) return this.#watch();
+    if (this.#isLingering) return;
+    const time = this.#lingerTime();
+    if (time > 0) return this.#linger(time);
+    this.end({ type: 'parked', seen: this.journal.seen });
+  }
+
+  async #watch() {
+    if (this.#isWatching || this.host.isDry) return;
+    this.#isWatching = true;
+    const isNeeded = () => !this.#isOver && this.busy.size > 0 && this.waits.size > 0;
+    while (isNeeded()) {
+      const { seen } = this.journal;
+      await sleep(WATCH_DELAY, this.#life.signal);
+      if (isNeeded() && this.journal.seen === seen) await this.journal.poll(WATCH_WAIT, this.#life.signal);
+    }
+    this.#isWatching = false;
+  }
+
+  #lingerTime() {
+    const { size, seen } = this.journal;
+    if (size < LINGER_ENTRIES_MIN || seen === this.#lingeredAt || this.host.draining.aborted) return 0;
+    const time = Math.min(size, LINGER_MAX);
+    const end = this.host.now() + time;
+    for (const { kind, until = '' } of this.waits)
+      if (kind !== 'sleep' || Date.parse(until) <= end) return time;
+    return 0;
+  }
+
+  /** @param {number} time */
+  async #linger(time) {
+    this.#isLingering = true;
+    this.#lingeredAt = this.journal.seen;
+    const limit = new TimeLimit(Number.POSITIVE_INFINITY, this.#life.signal, this.host.draining);
+    try {
+      await this.journal.poll(time, limit.signal);
+    } catch (error) {
+      if (!limit.signal.aborted) throw error;
+    } finally {
+      limit.release();
+    }
+    this.#isLingering = false;
+    this.scheduleReview();
+  }
+}

@@ -1,0 +1,97 @@
+import { Branch } from './branch.js';
+import { Journal } from './journal.js';
+import { Meter } from './meter.js';
+import type { AssignedTask, TaskContext } from '../worker/attempt.js';
+import type { JournalEntry, JournalPage, SyncRequest } from './entries.js';
+import type { FunctionBody } from './flow.js';
+import type { Spending } from './meter.js';
+export type Host = {
+    task: AssignedTask;
+    /**
+     * Its signal interrupts the execution.
+     */
+    context: TaskContext;
+    hasEntries: boolean;
+    sync: (request: SyncRequest, signal: AbortSignal) => Promise<JournalPage>;
+    /**
+     * Reports the total of this attempt.
+     */
+    spend: (costUsd: number, signal: AbortSignal) => Promise<Spending>;
+    /**
+     * Between the attempts of a step.
+     */
+    pause: (delay: number, signal: AbortSignal) => Promise<void>;
+    /**
+     * The time of the cluster.
+     */
+    now: () => number;
+    /**
+     * Once it aborts, a function that only waits parks at once.
+     */
+    draining: AbortSignal;
+    /**
+     * A call without a recorded result blocks. Nothing is executed or written.
+     */
+    isDry?: boolean;
+    observe?: (call: ObservedCall) => void;
+};
+export type ObservedCall = {
+    prefix: string;
+    key: string;
+    kind: string;
+    digest?: string;
+    isKeyed: boolean;
+};
+export type Outcome = {
+    type: 'returned';
+    value: unknown;
+} | {
+    type: 'threw' | 'aborted';
+    error: unknown;
+} | {
+    type: 'parked';
+    seen: number;
+} | {
+    type: 'diverged';
+    key: string;
+    message: string;
+};
+export type Ending = Outcome | {
+    type: 'restarted';
+};
+/**
+ * Executes a function for one attempt, and again after each `restart`.
+ * @param {Host} host
+ * @param {FunctionBody} body
+ * @returns {Promise<Outcome>}
+ */
+export declare function execute(host: Host, body: FunctionBody): Promise<Outcome>;
+export declare class Execution {
+    #private;
+    host: Host;
+    journal: Journal;
+    meter: Meter;
+    /** @type {Set<Branch>} */
+    busy: Set<Branch>;
+    /** The `waiting` entries that branches await. @type {Set<JournalEntry>} */
+    waits: Set<JournalEntry>;
+    /** The functions of steps that have not ended. @type {Set<Promise<unknown>>} */
+    steps: Set<Promise<unknown>>;
+    /**
+     * @param {Host} host
+     * @param {Journal} journal
+     * @param {Meter} meter
+     */
+    constructor(host: Host, journal: Journal, meter: Meter);
+    /** @param {FunctionBody} body */
+    run(body: FunctionBody): Promise<Ending>;
+    /**
+     * Only the first ending counts.
+     * @param {Ending} ending
+     */
+    end(ending: Ending): void;
+    /** @param {unknown} error */
+    abort(error: unknown): void;
+    /** Called after each change of `busy`. */
+    scheduleReview(): void;
+}
