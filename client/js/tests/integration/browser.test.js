@@ -89,6 +89,7 @@ describe('in a browser', { ...BOUNDED, skip }, () => {
         result: 42,
         log: ['doubling'],
         cancel: ['CANCELLED', 'cancelled'],
+        outputs: { stepCount: 1 },
         reply: 'hi!',
         mail: 'kept',
         queued: [],

@@ -56,6 +56,20 @@ export class Cluster {
     await eventually(() => !isRunning(pid));
   }
 
+  /** With access on: the administrator's client, and one that has only this role. */
+  async clients(role) {
+    const exported = (name) => new RegExp(`export ${name}='?([^'\\n]+)`).exec(this.banner)[1];
+    const options = {
+      url: exported('ORC_ADDR'),
+      tokenFile: exported('ORC_TOKEN_FILE'),
+      ca: exported('ORC_CA'),
+    };
+    const admin = new Client(options);
+    const body = { name: role, roles: [role] };
+    const { token } = await admin.request('POST', '/access/tokens', { body, once: true });
+    return { admin, limited: admin.withToken(token), options };
+  }
+
   /** A running orchestrator that is shut down after the test. Its warnings are in `warnings`. */
   async orchestrator(t, config) {
     const warnings = [];

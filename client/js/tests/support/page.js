@@ -1,6 +1,6 @@
 // Runs in the browser, and posts what it has seen to the server of the page.
 
-import { SystemOrchestrator, TaskError } from '../../src/orchestrator/index.js';
+import { defineFunction, SystemOrchestrator, TaskError } from '../../src/orchestrator/index.js';
 
 async function exercise(url) {
   const orchestrator = new SystemOrchestrator({ url });
@@ -29,6 +29,15 @@ async function exercise(url) {
   const waiting = await orchestrator.scheduleTask({ name: 'Wait', type: 'page.wait' });
   const cancel = [await aborted, (await orchestrator.waitForTask(waiting)).state];
 
+  let stepCount = 0;
+  const durable = defineFunction('page.function', async (_, flow) => {
+    await flow.step('count', () => ++stepCount, ['é']);
+    await flow.sleep('nap', 100);
+    return { stepCount };
+  });
+  orchestrator.registerTask(durable.name, durable.handler);
+  const { outputs } = await client.runs.wait(await client.runs.start(durable.definition));
+
   await componentCoordinator.registerComponent('page', { handlers: { '*': ({ payload }) => `${payload}!` } });
   const reply = await orchestrator.sendMessage('page', { type: 'shout', payload: 'hi' });
   const delivered = next('messageToComponent');
@@ -41,7 +50,7 @@ async function exercise(url) {
   await stateManager.deleteState('page.key');
   await orchestrator.shutdown();
   const queued = (await client.request('GET', '/components/page/messages')).items;
-  return { result, log, cancel, reply, mail, queued, value, conflict };
+  return { result, log, cancel, outputs, reply, mail, queued, value, conflict };
 }
 
 exercise(new URLSearchParams(location.search).get('url'))

@@ -2,6 +2,10 @@
 
 import {
   Client,
+  checkFunctions,
+  defineFunction,
+  type Flow,
+  FunctionTest,
   OrcError,
   OrchestratorFactory,
   SystemOrchestrator,
@@ -10,6 +14,7 @@ import {
   TaskPriority,
   TaskState,
   Worker,
+  withFlow,
 } from 'orc-client';
 
 const orchestrator = new SystemOrchestrator({ url: ['a:7420'], state: { maxVersions: 3 } });
@@ -55,3 +60,38 @@ orchestrator.registerTask<{ text: string }>('count', (task) => task.payload.word
 type Log = import('orc-client').TaskContext['log'];
 const logs: Log[] = [(text) => void text.length, (text: string) => void text];
 for (const log of logs) log({ rows: 3 }, 'more');
+
+const charge = async (user: string, cents: number) => ({
+  user,
+  cents,
+  at: new Date(),
+  note: undefined as string | undefined,
+  raw: JSON.parse('1'),
+});
+const order = defineFunction('order', async ({ user }: { user: string }, flow) => {
+  const receipt = await flow.step('charge', charge, [user, 5], { effects: true });
+  const recorded: { user: string; cents: number; at: string; note?: string; raw: 1 } = receipt;
+  const nothing: null = await flow.step('mail', () => {}, { retry: { limit: 5, delay: '1s' } });
+  const [one, two] = await flow.all('both', [() => 1, (branch) => branch.call<string>('fix')]);
+  const { size } = await flow.all('named', { size: (branch) => branch.step('size', () => 3) });
+  const lengths = await flow.map('each', [user], (branch, item) => branch.step('length', () => item.length));
+  const next = await flow.race('next', {
+    paid: (branch) => branch.signal<{ cents: number }>('paid'),
+    late: (branch) => branch.sleep('limit', '7d'),
+  });
+  if (next.winner === 'late') return flow.restart({ user });
+  // @ts-expect-error: an argument of another type
+  await flow.step('charge', charge, [user, '5']);
+  // @ts-expect-error: the arguments are missing
+  await flow.step('charge', charge);
+  // @ts-expect-error: the wait can time out
+  (await flow.signal('stop', { timeout: '1d' })).data;
+  return { recorded, nothing, sum: one + two.length + size + lengths[0] + next.value.data.cents };
+});
+new Worker(client).function(order).function('plain', (_input, flow: Flow) => flow.ask({ prompt: 'Yes?' }));
+orchestrator.registerTask('inner', (_task, context) => withFlow(context, (_input, flow) => flow.spend(1)));
+await client.workflows.apply(order.definition);
+export const sum: number = (await new FunctionTest(order, { input: { user: 'ada' } }).result()).sum;
+export const key: string | undefined = (await checkFunctions(client, [order])).problems[0].key;
+// @ts-expect-error: not the input of the function
+new FunctionTest(order, { input: { user: 1 } });

@@ -1,0 +1,161 @@
+// What the engine assumes of a function, and what happens if that is false.
+
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { Client, defineFunction, Worker, withFlow } from '../../../src/orchestrator/index.js';
+import { linesOf, testOf } from '../../support/functions.js';
+import { BOUNDED } from '../../support/waiting.js';
+
+const one = () => 1;
+const tool = (flow, key, work = one) => flow.step('tool', work, { key });
+
+describe('a function that is not deterministic fails its first test', BOUNDED, () => {
+  // `isFirst` is true only in the first execution.
+  for (const [name, body, message] of [
+    ['other arguments', (flow, isFirst) => flow.step('mail', one, [isFirst]), /^mail#0 .* other arguments/],
+    ['another input of a call', (flow, isFirst) => flow.call('fix', { isFirst }), /^fix#0 /],
+    ['another question', (flow, isFirst) => flow.ask({ prompt: `${isFirst}?` }), /^ask#0 /],
+    ['another kind', (flow, isFirst) => (isFirst ? flow.step('x', one) : flow.sleep('x', 1)), /^x#0 /],
+    [
+      'another order',
+      async (flow, isFirst) => {
+        for (const name of isFirst ? 'ab' : 'ba') await flow.step(name, one);
+      },
+      /called b#0 in place of a#0/,
+    ],
+    ['other keys', (flow, isFirst) => tool(flow, `${isFirst}`), /called tool\[false\]/],
+    [
+      'a missing step',
+      async (flow, isFirst) => void (isFirst && (await flow.step('x', one))),
+      /not call x#0/,
+    ],
+    ['a further step', async (flow, isFirst) => void (isFirst || (await flow.step('x', one))), /called x#0/],
+    ['another result', (flow, isFirst) => flow.step('x', one).then(() => isFirst), /x#0.*true.*false/],
+    [
+      'a step that changes a variable of the function',
+      async (flow) => {
+        let total = 0;
+        await flow.step('count', () => ++total);
+        return total;
+      },
+      /count#0.*returned 1.*returned 0/,
+    ],
+    [
+      'the order in which overlapping calls end',
+      async (flow) => {
+        const order = [];
+        const run = (key, work) => tool(flow, key, work).then(() => order.push(key));
+        await Promise.all([run('slow', () => sleep(30)), run('quick')]);
+        return order;
+      },
+      /after tool\[quick\]/,
+    ],
+    [
+      'a step inside a step',
+      (flow) => tool(flow, 'outer', () => tool(flow, 'inner')),
+      /did not call tool\[inner\]/,
+    ],
+    [
+      'a step before a restart',
+      async (flow, isFirst) => {
+        await tool(flow, `${isFirst}`);
+        await flow.restart({});
+      },
+      /called tool\[false\]/,
+    ],
+  ]) {
+    it(name, async () => {
+      let executions = 0;
+      const test = testOf((_, flow) => body(flow, executions++ === 0), { calls: { fix: {} } });
+      await assert.rejects(test.run(), { code: 'NOT_DETERMINISTIC', message });
+    });
+  }
+});
+
+describe('a mistake that depends on timing ends the task, and cannot be caught', BOUNDED, () => {
+  for (const [name, body, message] of [
+    [
+      'overlapping calls',
+      (f) => Promise.allSettled([f.step('a', one), f.step('b', one)]),
+      /^b#0 .* a#0 was open/,
+    ],
+    ['only one has a key', (f) => Promise.allSettled([f.step('a', one), tool(f, 'k')]), /^tool\[k\] began/],
+    ['a key is used twice', (flow) => tool(flow, 'k').then(() => tool(flow, 'k')), /^tool\[k\] was used/],
+    [
+      'a branch uses the outer flow',
+      (flow) => flow.all('x', [() => flow.step('a', one)]),
+      /^a#0 .* x#0 was open/,
+    ],
+    ['a step uses the flow', (flow) => flow.step('a', () => flow.sleep('b', 1)), /^b#0 .* a#0 was open/],
+    ['a call is not awaited', async (flow) => void flow.step('a', one), /before a#0 had ended/],
+    [
+      '`Promise.race` replaces `flow.race`',
+      (flow) => Promise.race([tool(flow, 'k'), flow.signal('go', { key: 'k' })]),
+      /before go\[k\] had ended.*flow\.race/,
+    ],
+    [
+      'a flow outlives its branch',
+      (flow) => flow.all('x', [(branch) => [branch]]).then(([[branch]]) => branch.step('a', one)),
+      /^x#0\/0\/a#0 .* has ended/,
+    ],
+  ]) {
+    it(name, async () => {
+      const test = testOf((_, flow) => body(flow).catch(() => 'caught'));
+      await assert.rejects(test.result(), { code: 'FLOW_MISUSED', message, retryable: false });
+    });
+  }
+
+  it('an error waits for the overlapping calls', async () => {
+    const slow = (flow) => tool(flow, 'slow', () => sleep(10)).then(() => tool(flow, 'next'));
+    const test = testOf((_, flow) => Promise.all([slow(flow), Promise.reject(new Error('early'))]));
+    await assert.rejects(test.result(), { message: 'early' });
+    assert.deepEqual(linesOf(test), ['tool[slow] completed', 'tool[next] completed']);
+  });
+});
+
+describe('an invalid argument or result throws, and names its step', BOUNDED, () => {
+  const large = 'x'.repeat(2 << 20);
+  const circular = {};
+  circular.self = circular;
+  for (const [call, message, code = 'FLOW_MISUSED'] of [
+    [
+      (flow) => flow.step('a', one, [{ send: one }]),
+      /arguments of a .*\/0\/send is a function/,
+      'INVALID_PAYLOAD',
+    ],
+    [(flow) => flow.step('a', one, [circular]), /arguments of a .*circular/, 'INVALID_PAYLOAD'],
+    [(flow) => flow.step('a', () => 1n), /result of a#0 .*bigint/, 'INVALID_OUTPUT'],
+    [(flow) => flow.step('a', () => large), /result of a#0 has 2097154 bytes.*reference/, 'RESULT_TOO_LARGE'],
+    [(flow) => flow.step('a', Promise.resolve()), /step a needs a function/],
+    [(flow) => flow.step('a', one, { user: 'ada' }), /step a .* outside a list/],
+    [(flow) => flow.step('a', one, 'ada'), /step a .* outside a list/],
+    [(flow) => flow.step('a', one, { retry: 0 }), /step a has 0 attempts/],
+    [(flow) => flow.step('a', one, { key: 7 }), /key of a is a number/],
+    [(flow) => flow.step('é'.repeat(256), one), /more than 512 bytes/],
+    [(flow) => flow.step(undefined, one), /name of the step/],
+    [(flow) => flow.sleep('a', 'soon'), /sleep\("a".* is "soon"/],
+    [(flow) => flow.sleep('30d'), /sleep\("30d".* is undefined/],
+    [(flow) => flow.signal('a', { timeout: Number.NaN }), /signal a is NaN/],
+    [(flow) => flow.call('a', [1]), /call a must be an object/],
+    [(flow) => flow.call('a', { large }), /input of the call a/, 'RESULT_TOO_LARGE'],
+    [(flow) => flow.ask('Yes?'), /needs a prompt/],
+    [(flow) => flow.spend(-1), /`spend` is -1/],
+    [(flow) => flow.all('a', [Promise.resolve()]), /branches of a must be functions/],
+    [(flow) => flow.race('a', []), /race a needs/],
+    [(flow) => flow.map('a', 3, one), /a needs a list/],
+    [(flow) => flow.map('a', [1], one, { concurrency: 0 }), /`concurrency` of a/],
+    [(flow) => flow.all('a', [(branch) => branch.restart({})]), /a#0\/0\/ cannot restart/],
+  ]) {
+    it(String(message), () =>
+      testOf((_, flow) => assert.rejects(call(flow), { code, message, retryable: false })).result(),
+    );
+  }
+
+  it('definitions and handlers are checked', async () => {
+    assert.throws(() => defineFunction('a'), { code: 'USAGE' });
+    assert.throws(() => defineFunction('a', one, { budget: 1 }), /`budget`: put it into `workflow`/);
+    assert.throws(() => new Worker(new Client()).function('a', one, { calls: {} }), /`defineFunction`/);
+    await assert.rejects(withFlow({}, one), { code: 'USAGE' });
+  });
+});
