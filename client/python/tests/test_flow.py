@@ -28,6 +28,7 @@ from orc import (
 )
 from orc._functions.entries import digest
 from orc._testing import memory
+from orc._testing.host import MemoryHost
 from orc.testing import FunctionRun
 
 
@@ -274,6 +275,28 @@ def test_a_race_stops_a_step_and_never_replays_a_loser():
     assert run.result()
     # Only the kit's replays of the journal before the race's entry could enter it, and they are over.
     assert entered == []
+
+
+def test_the_unsent_entries_of_a_loser_are_discarded(monkeypatch):
+    write, events = MemoryHost.write, {}
+
+    async def held_write(host, *arguments):
+        await events.setdefault("lost", asyncio.Event()).wait()
+        return await write(host, *arguments)
+
+    async def loser(flow):
+        try:
+            await flow.signal("go")
+        finally:
+            events.setdefault("lost", asyncio.Event()).set()
+
+    async def late_race(flow):
+        await asyncio.sleep(0.01)
+        await flow.race("race", loser, lambda _: asyncio.sleep(0.01))
+
+    monkeypatch.setattr(MemoryHost, "write", held_write)
+    run = start(lambda flow: flow.all("both", lambda branch: branch.step("first", nothing), late_race))
+    assert trail(run) == ["both#0/0/first#0 completed", "both#0/1/race#0 completed"]
 
 
 def test_questions_and_calls():

@@ -149,7 +149,7 @@ async def check(seed, faults):
     except ExpectedError as error:
         wanted = str(error)
     got = ending.error.uncaught.message if isinstance(ending.error, StepError) else ending.error or ending.value
-    assert (got, world.repeated) == (wanted, []), place
+    assert (got, world.repeated, world.journal.waits) == (wanted, [], {}), place
     # A charge in a loser may end between its two steps.
     counts = Counter(each["key"].rpartition("/")[2].partition("#")[0] for each in world.journal.entries)
     assert counts["budget"] <= world.account.spent_usd * 4, place

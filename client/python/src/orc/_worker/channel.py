@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import itertools
 import json
+import time
 from typing import Any
 
 from websockets.asyncio.client import ClientConnection
@@ -21,6 +22,8 @@ from .._errors import OrcError, from_response
 from .link import broken, open_socket
 
 ANSWER_TIMEOUT = 5.0
+# The session's node is usually the leader, so the channel returns to it this long after a failure.
+RETURN_AFTER = 60.0
 
 Answer = tuple[dict[str, Any], bytes]
 """The first line of a response, and its body."""
@@ -31,18 +34,21 @@ class Channel:
 
     def __init__(self, nodes: Nodes) -> None:
         self._nodes = nodes
-        self._position = 0
+        self._position = self._session_position = 0
+        self._left_at = 0.0
         self._line: _Line | None = None
         self._tasks: set[asyncio.Task[None]] = set()
 
     def move_to(self, position: int) -> None:
         """Follows a new session. The calls in flight are repeated there."""
-        self._position = position
+        self._position = self._session_position = position
         if self._line and self._line.position != position:
             self._line.abort()
 
     async def post(self, target: str, body: bytes, wait: float = 0) -> Any:
         """Returns the JSON of the answer. Raises an `OrcError` that no repetition can help."""
+        if self._position != self._session_position and time.monotonic() > self._left_at + RETURN_AFTER:
+            self.move_to(self._session_position)
         failure_count = 0
         while True:
             line, pause = self._open_line(), None
@@ -81,6 +87,7 @@ class Channel:
         line.abort()
         if line is self._line and line.position == self._position:
             self._line, self._position = None, (line.position + 1) % len(self._nodes)
+            self._left_at = time.monotonic()
             if (name := self._nodes[line.position].name).may_be_shared:
                 await asyncio.to_thread(name.leave, line.address)
 
@@ -106,19 +113,19 @@ class _Line:
         if self.failure:
             raise self.failure
         number = next(self._ids)
-        answer = self._answers[number] = self._loop.create_future()
+        answer: asyncio.Future[Answer | None] = self._loop.create_future()
+        self._answers[number] = answer
         timer = self._loop.call_later(timeout, self.abort)
         try:
             await self._send(b'{"id":%d,"method":"POST","target":"%b"}\n%b' % (number, target.encode(), body))
-            return await answer or self._raise_failure()
+            if result := await answer:
+                return result
+            raise self.failure or AssertionError("a call without an answer has a failure")
         finally:
             timer.cancel()
             if self._answers.pop(number, None) and not self.failure:
                 self._cancels.add(cancel := self._loop.create_task(self._send(f'{{"cancel":{number}}}')))
                 cancel.add_done_callback(self._cancels.discard)
-
-    def _raise_failure(self) -> Answer:
-        raise self.failure or AssertionError("a call without an answer has a failure")
 
     async def _send(self, frame: bytes | str) -> None:
         assert self._socket, "a line that has not failed is open"
