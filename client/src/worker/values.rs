@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 
 use super::{TaskCtx, TaskError, encode};
 use crate::wire::{ArtifactRef, Raw, codes};
-use crate::{Artifacts, Error, Upload};
+use crate::{Artifacts, Client, Error, Upload};
 
 impl TaskCtx {
     /// Stores a value as a JSON artifact of the task's run. Return the reference, and pass it to [`TaskCtx::fetch`].
@@ -35,20 +35,23 @@ impl TaskCtx {
         let name = format!("value-{}.json", hex::encode(&Sha256::digest(&content)[..16]));
         let upload = Upload::artifact(self.task_id(), self.token(), &name).at_least(content.len() as u64);
         let open = || futures::stream::iter([Ok(content.clone())]);
-        Ok(self.artifacts()?.upload(&upload, open).await.map_err(failed)?.reference())
+        Ok(artifacts(self.client())?.upload(&upload, open).await.map_err(failed)?.reference())
     }
 
     async fn download(&self, file: &ArtifactRef) -> Result<Vec<u8>, TaskError> {
         let mut content = Vec::new();
-        self.artifacts()?.download(file).write_to(&mut content).await.map_err(failed)?;
+        // The attempt may read the artifacts of its run. The worker may read only those that its steps declare.
+        artifacts(self.task_client().as_ref())?
+            .download(file)
+            .write_to(&mut content)
+            .await
+            .map_err(failed)?;
         Ok(content)
     }
+}
 
-    fn artifacts(&self) -> Result<Artifacts, TaskError> {
-        let client =
-            self.client().ok_or_else(|| failed(Error::Usage("the task has no cluster".to_owned())))?;
-        Ok(client.artifacts())
-    }
+fn artifacts(client: Option<&Client>) -> Result<Artifacts, TaskError> {
+    client.map(Client::artifacts).ok_or_else(|| failed(Error::Usage("the task has no cluster".to_owned())))
 }
 
 fn failed(error: Error) -> TaskError {
