@@ -117,7 +117,8 @@ async fn waits_hold_no_slot_and_survive_their_worker() {
         run.signal("go", &()).await.expect("the signal is stored");
     }
     let questions = until(|| async {
-        let open = orc.approvals().list_of("fn-waits", &PageQuery::default()).await.expect("a list").items;
+        let mut open = orc.approvals().list(&PageQuery::default()).await.expect("a list").items;
+        open.retain(|question| runs.iter().any(|run| run.id() == question.run_id));
         (open.len() == 2).then_some(open)
     })
     .await;
@@ -165,13 +166,14 @@ async fn calls_run_as_children_and_a_replay_spends_nothing() {
         Ok((doubled, unknown.code, flow.spend(0.5).await.expect_err("the budget is used up").code))
     });
     let double = json!({ "action": "fn-double", "with": { "number": "${{ call.number }}" } });
-    let function = function.call("double", double).workflow_field("budget", 1);
+    let function = function.call("double", double).workflow_field("budget", json!({ "run": 1 }));
     let double = async |_, with: Value| Ok(with["number"].as_u64().map(|number| number * 2));
     let _worker = spawn(Worker::new(orc.clone()).slots(1).function(&function).task_fn("fn-double", double));
     let run = start(&orc, &function).await;
     assert_eq!(output(&run).await, json!([[2, 4, 6], "CALL_UNKNOWN", "BUDGET_EXCEEDED"]));
-    let task = task_of(&orc, &run).await.expect("a task");
-    assert_eq!(orc.budgets().cost_of(&task.id).await.expect("a cost").cost_usd, 1.25);
+    let budgets = orc.budgets().list(&PageQuery::default()).await.expect("a list").items;
+    let own = budgets.iter().find(|account| account.key.contains(run.id())).expect("the run's account");
+    assert_eq!(own.spent_usd, 1.25);
 }
 
 #[tokio::test]
@@ -230,9 +232,8 @@ async fn a_retry_of_the_run_repeats_only_the_failed_step() {
     let function = function.step_field("retry", json!({ "limit": 3 }));
     let _worker = serve(&orc, &function);
     let run = start(&orc, &function).await;
-    run.wait().timeout(WAIT_TIMEOUT).await.expect("the run ends");
-    let task = task_of(&orc, &run).await.expect("a task");
-    assert_eq!((task.error.expect("an error").code.as_str(), task.attempts), ("DOWN", 1));
+    let step = run.wait().timeout(WAIT_TIMEOUT).await.expect("the run ends").steps()[0].clone();
+    assert_eq!((step.error.expect("an error").code.as_str(), step.attempts), ("DOWN", 1));
     let retry = run.retry(&RetryRun::default()).await.expect("the run can be retried");
     assert_eq!(output(&orc.runs().handle(retry.run_id)).await, 2);
     assert_eq!(done.list(), "charge, ship, ship");
