@@ -66,11 +66,11 @@ class Tagged(BaseModel):
 
 def test_a_function_is_a_workflow_of_one_step():
     options = {"calls": {"fix": {"run": "x"}}, "timeout": "1m", "retries": 1, "step": {"labels": {"gpu": "true"}}}
-    marked = function("repair", **options, workflow={"budget": 5})(echo)
+    marked = function("repair", **options, workflow={"budget": {"run": 5}})(echo)
     fields = {"action": "repair", "timeout": 60_000, "retry": {"limit": 2}, "cancelGrace": 30_000}
     fields |= {"calls": {"fix": {"run": "x"}}, "labels": {"gpu": "true"}}
     step = {"id": "main", "with": "${{ inputs }}", **fields}
-    assert marked.definition == {"name": "repair", "budget": 5, "steps": [step]}
+    assert marked.definition == {"name": "repair", "budget": {"run": 5}, "steps": [step]}
     assert marked.step("first", {"a": 1}) == {"id": "first", "config": {"a": 1}, **fields}
     assert pickle.loads(pickle.dumps(marked)).definition == marked.definition
 
