@@ -52,10 +52,11 @@ test-js: test-programs ## lints, types and tests of the JavaScript library
 	npm --prefix client/js run lint
 	$(WITH_ORC) cd client/js; JUNIT=$(REPORT) timeout 30m node tests/run.js
 
-# OLDEST=folder names the `python` of the oldest supported version.
+# OLDEST=folder names the `python` of the oldest supported version. The tests in tests/latest need a newer one.
 test-python: test-programs ## lints, types and tests of the Python library
 	cd client/python; $(IN_PYTHON_ENV) sh -c 'ruff check --no-cache && ruff format --no-cache --check && mypy --cache-dir=/dev/null'
 	$(WITH_ORC) cd client/python; $(IN_PYTHON_ENV) timeout 15m $(OLDEST:%=%/)python -m $(PYTEST)
+	$(WITH_ORC) cd client/python; $(IN_PYTHON_ENV) timeout 5m python -m $(PYTEST:%.xml=%-latest.xml) tests/latest
 
 conformance: test-programs ## the scenarios that the Rust, JavaScript and Python libraries must all pass
 	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 20m $(PYTEST) tests/conformance
