@@ -4036,15 +4036,15 @@ function failureOf(refusal2, entries = []) {
 __name(failureOf, "failureOf");
 
 // src/functions/definition.js
-var STEP_FIELDS = ["calls", "cancelGrace", "timeout", "retry", "labels"];
+var STEP_FIELDS = ["calls", "timeout", "retry", "labels"];
 function defineFunction(name, body, options = {}) {
   if (typeof name !== "string" || name === "" || typeof body !== "function")
     throw usage("a function needs a name and a body, as in (name, async (input, flow) => \u2026)");
-  const { workflow, step, ...fields } = options;
+  const { workflow, step, cancelGrace = "30s", ...fields } = options;
   const unknown = Object.keys(fields).find((field) => !STEP_FIELDS.includes(field));
   if (unknown)
     throw usage(`the function ${name} has no option \`${unknown}\`: put it into \`workflow\` or \`step\``);
-  const main = { id: "main", action: name, with: "${{ inputs }}", ...fields, ...step };
+  const main = { id: "main", action: name, with: "${{ inputs }}", ...fields, cancelGrace, ...step };
   return {
     name,
     body,
@@ -4442,7 +4442,10 @@ var FunctionTest = class {
     if (!durable?.definition) throw usage("a test needs the result of `defineFunction`");
     this.#durable = durable;
     this.#options = { ...options, input: throughJson(options.input ?? {}, "the input") };
-    this.#journal = new MemoryJournal({ now: options.now?.getTime() ?? Date.now(), calls: this.#declared() });
+    this.#journal = new MemoryJournal({
+      now: options.now?.getTime() ?? Date.now(),
+      calls: Object.keys(durable.definition.steps[0].calls ?? {})
+    });
     this.#journal.onWait = (wait) => this.#stub(wait);
     this.#determinism = this.#observe();
   }
@@ -4538,19 +4541,18 @@ var FunctionTest = class {
   /** @param {string} [reason] */
   cancel(reason = "the run was cancelled") {
     if (this.#hasEnded() || this.#journal.stopping !== void 0) return;
-    const { cancelGrace } = this.#durable.definition.steps[0];
-    if (!cancelGrace || this.#journal.length === 0)
+    const grace = millisOf(this.#durable.definition.steps[0].cancelGrace ?? 0, "`cancelGrace`");
+    if (grace === 0 || this.#journal.length === 0)
       return this.#end("cancelled", finalError("CANCELLED", reason));
-    this.#graceEnd = this.#journal.now + millisOf(cancelGrace, "`cancelGrace`");
+    this.#graceEnd = this.#journal.now + grace;
     this.#journal.stop(reason);
   }
   /**
-   * Replaces the code. A paused run resumes.
+   * Replaces the code, and resumes a paused run. As in a cluster, the run keeps its definition.
    * @param {DurableFunction<Input, Output>} durable
    */
   deploy(durable) {
-    this.#durable = durable;
-    this.#journal.calls = this.#declared();
+    this.#durable = { ...this.#durable, body: durable.body };
     this.#determinism = this.#observe();
     if (this.status === "paused") [this.status, this.error] = ["running", void 0];
   }
@@ -4699,9 +4701,6 @@ var FunctionTest = class {
   }
   #hasEnded() {
     return ["completed", "failed", "cancelled"].includes(this.status);
-  }
-  #declared() {
-    return Object.keys(this.#durable.definition.steps[0].calls ?? {});
   }
   #observe() {
     const { client } = this.#options;

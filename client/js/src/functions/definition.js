@@ -10,7 +10,7 @@ import { withFlow } from './handler.js';
 /**
  * @typedef {object} FunctionOptions
  * @property {Record<string, StepDefinition>} [calls] The steps that `flow.call` can run, as in a workflow file.
- * @property {Duration} [cancelGrace] How long a cancelled function may clean up with further steps.
+ * @property {Duration} [cancelGrace] How long a cancelled function may clean up with further steps. Default: `30s`.
  * @property {Duration} [timeout] The time limit from one recorded entry to the next. Waits do not count.
  * @property {number | RetryPolicy} [retry] For errors outside steps, and for lost attempts.
  * @property {Record<string, string>} [labels] Labels that the worker must have.
@@ -28,7 +28,7 @@ import { withFlow } from './handler.js';
  * @property {TaskHandler<Input>} handler For `worker.task` and `registerTask`.
  */
 
-const STEP_FIELDS = ['calls', 'cancelGrace', 'timeout', 'retry', 'labels'];
+const STEP_FIELDS = ['calls', 'timeout', 'retry', 'labels'];
 
 /**
  * @template [Input=any]
@@ -41,12 +41,12 @@ const STEP_FIELDS = ['calls', 'cancelGrace', 'timeout', 'retry', 'labels'];
 export function defineFunction(name, body, options = {}) {
   if (typeof name !== 'string' || name === '' || typeof body !== 'function')
     throw usage('a function needs a name and a body, as in (name, async (input, flow) => …)');
-  const { workflow, step, ...fields } = options;
+  const { workflow, step, cancelGrace = '30s', ...fields } = options;
   const unknown = Object.keys(fields).find((field) => !STEP_FIELDS.includes(field));
   if (unknown)
     throw usage(`the function ${name} has no option \`${unknown}\`: put it into \`workflow\` or \`step\``);
   // biome-ignore lint/suspicious/noTemplateCurlyInString: an expression of the cluster
-  const main = { id: 'main', action: name, with: '${{ inputs }}', ...fields, ...step };
+  const main = { id: 'main', action: name, with: '${{ inputs }}', ...fields, cancelGrace, ...step };
   return {
     name,
     body,

@@ -7,7 +7,7 @@ export type FunctionOptions = {
      */
     calls?: Record<string, StepDefinition>;
     /**
-     * How long a cancelled function may clean up with further steps.
+     * How long a cancelled function may clean up with further steps. Default: `30s`.
      */
     cancelGrace?: Duration;
     /**

@@ -75,7 +75,10 @@ export class FunctionTest {
     if (!durable?.definition) throw usage('a test needs the result of `defineFunction`');
     this.#durable = durable;
     this.#options = { ...options, input: throughJson(options.input ?? {}, 'the input') };
-    this.#journal = new MemoryJournal({ now: options.now?.getTime() ?? Date.now(), calls: this.#declared() });
+    this.#journal = new MemoryJournal({
+      now: options.now?.getTime() ?? Date.now(),
+      calls: Object.keys(durable.definition.steps[0].calls ?? {}),
+    });
     this.#journal.onWait = (wait) => this.#stub(wait);
     this.#determinism = this.#observe();
   }
@@ -183,20 +186,19 @@ export class FunctionTest {
   /** @param {string} [reason] */
   cancel(reason = 'the run was cancelled') {
     if (this.#hasEnded() || this.#journal.stopping !== undefined) return;
-    const { cancelGrace } = this.#durable.definition.steps[0];
-    if (!cancelGrace || this.#journal.length === 0)
+    const grace = millisOf(this.#durable.definition.steps[0].cancelGrace ?? 0, '`cancelGrace`');
+    if (grace === 0 || this.#journal.length === 0)
       return this.#end('cancelled', finalError('CANCELLED', reason));
-    this.#graceEnd = this.#journal.now + millisOf(cancelGrace, '`cancelGrace`');
+    this.#graceEnd = this.#journal.now + grace;
     this.#journal.stop(reason);
   }
 
   /**
-   * Replaces the code. A paused run resumes.
+   * Replaces the code, and resumes a paused run. As in a cluster, the run keeps its definition.
    * @param {DurableFunction<Input, Output>} durable
    */
   deploy(durable) {
-    this.#durable = durable;
-    this.#journal.calls = this.#declared();
+    this.#durable = { ...this.#durable, body: durable.body };
     this.#determinism = this.#observe();
     if (this.status === 'paused') [this.status, this.error] = ['running', undefined];
   }
@@ -366,10 +368,6 @@ export class FunctionTest {
 
   #hasEnded() {
     return ['completed', 'failed', 'cancelled'].includes(this.status);
-  }
-
-  #declared() {
-    return Object.keys(this.#durable.definition.steps[0].calls ?? {});
   }
 
   #observe() {

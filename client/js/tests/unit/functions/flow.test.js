@@ -80,7 +80,7 @@ describe('steps', BOUNDED, () => {
 
   it('an interrupted step with effects is not repeated', async (t) => {
     const charge = t.mock.fn(() => test.cancel());
-    const test = testOf((_, flow) => flow.step('charge', charge, { effects: true }));
+    const test = testOf((_, flow) => flow.step('charge', charge, { effects: true }), { cancelGrace: 0 });
     await test.run();
     test.retry();
     await assert.rejects(test.result(), { code: 'OUTCOME_UNKNOWN', message: /charge#0/ });
@@ -319,8 +319,11 @@ describe('cancelling', BOUNDED, () => {
   };
   const cleanup = ['settle#0 waiting', 'settle#0 completed', 'refund#0 completed'];
 
-  it('without `cancelGrace`, the function ends at once', async () => {
-    const test = testOf(withCleanup((flow) => flow.signal('go')));
+  it('with a `cancelGrace` of 0, the function ends at once', async () => {
+    const test = testOf(
+      withCleanup((flow) => flow.signal('go')),
+      { cancelGrace: 0 },
+    );
     await test.run();
     test.cancel();
     await assert.rejects(test.result(), { code: 'CANCELLED' });
@@ -330,7 +333,7 @@ describe('cancelling', BOUNDED, () => {
   it('each branch throws once, and may then clean up', async () => {
     const wait = (branch) => branch.signal('go').finally(() => branch.step('undo', one));
     const body = withCleanup((flow) => flow.map('x', [0, 1], wait, { concurrency: 1 }));
-    const test = testOf(body, { cancelGrace: '1m' });
+    const test = testOf(body);
     await test.run();
     test.cancel();
     await assert.rejects(test.result(), { code: 'CANCELLED' });

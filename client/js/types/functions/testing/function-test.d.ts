@@ -97,7 +97,7 @@ export declare class FunctionTest<Input = any, Output = any> {
     /** @param {string} [reason] */
     cancel(reason?: string): void;
     /**
-     * Replaces the code. A paused run resumes.
+     * Replaces the code, and resumes a paused run. As in a cluster, the run keeps its definition.
      * @param {DurableFunction<Input, Output>} durable
      */
     deploy(durable: DurableFunction<Input, Output>): void;
