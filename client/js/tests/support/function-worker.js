@@ -10,4 +10,5 @@ const note = (event) => (step, seed) =>
 // With the same id, the cluster gives up the attempts of the killed process at once.
 await new Worker(new Client(), { id: 'generated', slots: 4, onWarning() {} })
   .function(interpreter({ work: note('work'), received: note('received') }))
+  .task('echo', ({ payload }) => payload)
   .run();

@@ -41,12 +41,11 @@ describe('functions on a node', BOUNDED, () => {
     assert.equal(status, 'completed', JSON.stringify(error));
     return outputs;
   }
-  async function journalOf(runId, action) {
-    const [task] = await take(orc.tasks.list({ runId, action }), 1);
+  async function journalOf(runId) {
+    const [task] = await take(orc.tasks.list({ runId }), 1);
     return orc.request('GET', `/tasks/${task.id}/journal`);
   }
-  const reaches = (id, { name }, line) =>
-    eventually(async () => linesOf(await journalOf(id, name)).includes(line));
+  const reaches = (id, line) => eventually(async () => linesOf(await journalOf(id)).includes(line));
   const cli = (...args) => {
     const env = {
       ORC_CONTEXT: 'none',
@@ -62,7 +61,7 @@ describe('functions on a node', BOUNDED, () => {
     const durable = newsletter((user, number) => void sent.push(`${user} ${number}`));
     await serve(t, durable, { slots: 1 });
     const slow = await start(durable, { user: 'ada' });
-    await reaches(slow, durable, 'stop#0 waiting');
+    await reaches(slow, 'stop#0 waiting');
     const quick = await start(durable, { user: 'bob', every: 50 });
     await eventually(() => sent.includes('bob 3'));
     for (const id of [slow, quick]) await orc.runs.signal(id, 'stop');
@@ -110,7 +109,7 @@ describe('functions on a node', BOUNDED, () => {
       });
     let worker = await serve(t, version(500));
     const runId = await start(version(500));
-    await reaches(runId, version(500), 'shipped#0 waiting');
+    await reaches(runId, 'shipped#0 waiting');
     await worker.stop();
 
     const viewer = (await cluster.clients('viewer')).limited;
@@ -203,15 +202,18 @@ describe('functions on a node', BOUNDED, () => {
     wait: (flow) => flow.signal('next'),
   })) {
     it(`a cancel during a step lets it end, and the next ${next} throws`, async (t) => {
+      let taskId;
       const body = async (_, flow) => {
+        taskId = flow.task.id;
         await flow.step('book', one);
         await flow.step('slow', () => orc.runs.cancel(flow.task.runId));
         await call(flow).finally(() => flow.step('refund', one));
       };
       const durable = defineFunction(`cancelled-${next}`, body, { cancelGrace: '2m' });
       await serve(t, durable);
-      const { id, status } = await orc.runs.wait(await start(durable), { timeout: 60_000 });
-      const lines = linesOf(await journalOf(id, durable.name)).filter((line) => !line.endsWith('waiting'));
+      const { status } = await orc.runs.wait(await start(durable), { timeout: 60_000 });
+      const journal = await orc.request('GET', `/tasks/${taskId}/journal`);
+      const lines = linesOf(journal).filter((line) => !line.endsWith('waiting'));
       assert.deepEqual(
         [status, ...lines.slice(1)],
         ['cancelled', 'slow#0 completed', 'next#0 cancelled', 'refund#0 completed'],
@@ -232,8 +234,8 @@ describe('functions on a node', BOUNDED, () => {
     });
     await serve(t, durable);
     const id = await start(durable);
-    await reaches(id, durable, 'ask#1 waiting');
-    const approvals = await take(orc.approvals.list({ workflow: 'raced' }));
+    await reaches(id, 'ask#1 waiting');
+    const approvals = await take(orc.approvals.list());
     assert.deepEqual(
       approvals.map(({ request }) => request.prompt),
       ['Which?'],

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { FunctionTest } from '../../../src/orchestrator/index.js';
 import { useCluster } from '../../support/cluster.js';
+import { linesOf } from '../../support/functions.js';
 import { generate, interpreter } from '../../support/programs.js';
 import { BOUNDED, eventually, PACKAGE, take, temporaryFolder } from '../../support/waiting.js';
 
@@ -66,7 +67,12 @@ describe('generated programs on three nodes', BOUNDED, () => {
       const run = await eventually(async () => {
         await approveAll();
         const run = await client.runs.get(id);
-        return run.endedAt && run;
+        if (run.endedAt) return run;
+        const [task] = await take(client.tasks.list({ runId: id, action: 'generated' }), 1);
+        const journal = await client.request('GET', `/tasks/${task.id}/journal`);
+        assert.fail(
+          `the program ${seed} waits for ${JSON.stringify(run.waitingFor)}:\n${linesOf(journal).join('\n')}`,
+        );
       });
       const { outputs, costUsd = 0, error } = run;
       assert.deepEqual({ seed, outputs, costUsd, error }, await undisturbed(seed));
