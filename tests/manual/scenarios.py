@@ -8,6 +8,7 @@ import re
 import shlex
 import shutil
 from collections.abc import Callable
+from typing import Any
 
 from compare import require_shape
 from network import BINARY, TEXT, start_mock_service, websocket_exchange
@@ -41,6 +42,7 @@ def start_three_machines(session: Session) -> None:
 @page("README.md")
 def readme(session: Session) -> None:
     session.sandbox.copy_examples()
+    session.sandbox.provide_python_library()
     session.follow(before="new SystemOrchestrator")
     session.background[0].stop()
 
@@ -122,6 +124,49 @@ def events(session: Session) -> None:
     session.wait_for_event("step.eventAwaited")
     session.run("""orc event post build.finished '{"id": "b7"}'""")
     session.run("orc runs watch @last")
+
+
+@page("docs/guides/functions.md")
+def functions(session: Session) -> None:
+    session.sandbox.provide_python_library()
+    session.sandbox.stub("claude")
+    session.start_dev()
+    session.follow(before="python3 orders.py")
+    start_orders = session.take("python3 orders.py")
+    worker = session.start(start_orders)
+    session.wait_for("orc workflow get order")
+    session.follow(before="orc runs get")
+    session.wait_for("orc runs get @last", "waits at `shipped#0`")
+    session.follow(before="orc runs signal")
+    worker.stop()
+    worker = session.start(start_orders)
+    session.follow(before="python3 release.py")
+
+    session.start(session.take("python3 release.py"))
+    session.wait_for("orc workflow get release")
+    session.follow(before="orc approval approve")
+    session.wait_for("orc approval list", "Release?")
+    session.follow(before="orc runs cancel")
+    session.wait_for("orc runs get @last", "waits at `observe#0`")
+    session.follow(before="orc runs logs")
+    session.run("orc runs watch @last", "Cancelled", exit_code=RUN_FAILED)
+    session.follow(before="FunctionRun")
+
+    # The check passes while a run waits. Changed code fails it, and pauses that run.
+    session.run("orc run order -i cents=5")
+    session.wait_for("orc runs get @last", "waits at `shipped#0`")
+    session.follow()
+    code = (session.sandbox.folder / "orders.py").read_text(encoding="utf-8")
+    session.sandbox.save("orders.py", code.replace('inputs["cents"]', 'inputs["cents"] + 50'))
+    session.run("python3 check.py", "charge#0 was recorded with other arguments", exit_code=1)
+    worker.stop()
+    worker = session.start(start_orders)
+    session.run("orc runs signal @last shipped 1")
+    session.wait_for("orc runs get @last", "charge#0 was recorded with other arguments")
+    worker.stop()
+    session.sandbox.save("orders.py", code)
+    session.start(start_orders)
+    session.run("orc runs resume @last && orc runs watch @last", "Completed in")
 
 
 @page("docs/guides/hooks.md")
@@ -407,6 +452,37 @@ def http_api(session: Session) -> None:
     eventually(lambda: require_shape(log_page, session.get(f"/runs/{run_id}/logs")))
 
 
+@page("docs/reference/journal.md")
+def journal(session: Session) -> None:
+    """Acts as a worker that polls, and writes the journal that the page shows."""
+
+    def post(path: str, body: object, method: str = "POST") -> Any:
+        request = ["-X", method, "-H", "content-type: application/json", "-d", json.dumps(body), API + path]
+        return json.loads(session.run(f"curl {shlex.join(request)}") or "null")
+
+    session.start_dev()
+    session.sandbox.save("order.yaml", "name: Order\nsteps: [{ id: main, action: order }]")
+    session.run("orc run order.yaml")
+    post("/components/orders", {"type": "worker", "capabilities": ["order"], "slots": 1}, "PUT")
+    (order,) = post("/components/orders/poll", {})["tasks"]
+    task, token = f"/tasks/{order['taskId']}", order["token"]
+
+    write = json.loads(session.take('"entries"')) | {"token": token}
+    started = {"key": "charge#0", "kind": "step", "state": "started", "digest": write["entries"][0]["digest"]}
+    wait = {"key": "shipped#0", "kind": "signal", "state": "waiting", "name": "shipped", "begunAfter": 2}
+    post(f"{task}/journal", {"token": token, "after": 0, "entries": [started]})
+    post(f"{task}/journal", write)
+    post(f"{task}/journal", {"token": token, "after": 2, "entries": [wait]})
+    post(f"{task}/fail?wait=journal&seen=3", {"token": token, "error": {"code": "TASK_PARKED", "message": "waits"}})
+    session.run("""orc runs signal @last shipped '{"by": "post"}'""")
+
+    (order,) = post("/components/orders/poll", {})["tasks"]
+    entries = post(f"{task}/journal", {"token": order["token"], "after": 0})["entries"]
+    shown = [line.split()[:4] for line in session.take("1 charge#0").splitlines()]
+    actual = [[str(entry[field]) for field in ("number", "key", "kind", "state")] for entry in entries]
+    require(actual == shown and order["journalLength"] == len(shown), f"the node sent {order} and {entries}")
+
+
 @page("docs/reference/repository-file.md")
 def repository_file(session: Session) -> None:
     session.sandbox.allow("cp", "make", "echo")
@@ -489,7 +565,7 @@ def workflow_file(session: Session) -> None:
     session.sandbox.stub("make", "./list-shards", "./test.sh")
     session.sandbox.stub("./checkout.sh", "./publish.sh", "./report.sh", "./tidy.sh", "./deploy.sh")
     session.start_dev()
-    session.offer("evaluate_shard", "score", "deploy")
+    session.offer("evaluate_shard", "score", "deploy", "roll_out")
     for revision in (1, 2, 3):
         session.apply_stub_workflow("publish-model", revision)
 
@@ -498,6 +574,7 @@ def workflow_file(session: Session) -> None:
     session.run_workflow("Test all versions")
     session.run_workflow("Deploy good models", "-i score=0.5", prints="✓ report")
     session.run_workflow("Release", "-i version=1.0")
+    session.run_workflow("Roll out", "-i region=eu", prints='{"region":"eu"}')
     session.run_workflow("Nightly", prints='{"n":3}')
     for name in ("Graph", "Shared settings", "Report a failure", "Publish", "Checks", "Deploy"):
         session.run_workflow(name)
