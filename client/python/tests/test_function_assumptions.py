@@ -129,12 +129,15 @@ async def returns_bytes() -> bytes:
         (lambda flow: flow.map("all", [1], nothing, limit=0), "`limit` of all"),
         (lambda flow: flow.all("one", lambda inner: inner.restart()), "cannot restart"),
         (lambda flow: flow.race("empty"), "has no branch"),
-        (lambda flow: flow.step("a", nothing, object()), "the arguments of a#0: .* object has no JSON form"),
+        (
+            lambda flow: flow.step("a", nothing, object()),
+            "INVALID_PAYLOAD: the arguments of a#0: .* object has no JSON form",
+        ),
         (lambda flow: flow.step("a", returns_bytes), "the return type of a#0"),
         (lambda flow: flow.step("a", 7), "a#0 needs a function"),
         (lambda flow: flow.step(nothing, nothing), "must be text"),
         (lambda flow: flow.step("a" * 600, nothing), "more than 512 bytes"),
-        (lambda flow: flow.call("a", [1]), "the input of a#0 must be a mapping"),
+        (lambda flow: flow.call("a", [1]), "INVALID_PAYLOAD: the input of a#0 must be a mapping"),
         (lambda flow: flow.spend(float("nan")), "needs a number of US dollars"),
     ],
 )
@@ -143,7 +146,7 @@ def test_a_misuse_fails_the_task_and_cannot_be_caught(body, message):
         with contextlib.suppress(Exception):
             return await body(flow)
 
-    with pytest.raises(TaskError, match=f"USAGE: .*{message}"):
+    with pytest.raises(TaskError, match=message if message.startswith("INVALID") else f"FLOW_MISUSED: .*{message}"):
         start(catching).result()
 
 

@@ -247,10 +247,10 @@ def test_a_charge_beyond_the_budget_fails_the_function(orc, name):
     assert (ended.error.code, ended.raw["costUsd"]) == ("BUDGET_EXCEEDED", 1.2)
 
 
-def version(name, amount, executed):
+def version(name, amount, executed, step="charge"):
     @function(name)
     async def pay(_, flow):
-        await flow.step("charge", executed.append, 1 / amount)
+        await flow.step(step, executed.append, 1 / amount, effects=True)
         await flow.signal("go")
 
     return pay
@@ -270,6 +270,8 @@ def test_the_check_finds_the_runs_that_changed_code_would_pause(orc, node, conne
         (run.id, "charge#0", "charge#0 was recorded with other arguments"),
         (run.id, None, "the code raises ZeroDivisionError: division by zero"),
     ]
+    [renamed] = client.runs.check_replay([version(name, 1, executed, "bill")])
+    assert renamed.reason == "charge#0 has had its effects, which the new step bill#0 repeats if it replaces it"
     with Worker([new]):
         run.signal("go")
         until(lambda: run.get().status == "paused")

@@ -18,7 +18,7 @@ from datetime import timedelta
 from typing import Any, Literal
 
 from ._errors import UsageError
-from ._functions.branch import DivergedError
+from ._functions.branch import DivergedError, MisuseError
 from ._functions.entries import VALUE_BYTES_MAX, failure
 from ._functions.execution import Ending, RecordedError
 from ._testing.determinism import Auditor, NondeterminismError
@@ -35,8 +35,6 @@ __all__ = ["FunctionRun", "NondeterminismError"]
 
 _TIMERS_MAX = 1000
 _NO_VERDICTS_MAX = 20
-# The codes with which the engine or the journal end an attempt. A replay does not get that far.
-_ENGINE_CODES = ("USAGE", "JOURNAL_FULL")
 
 
 class FunctionRun:
@@ -241,7 +239,9 @@ class FunctionRun:
             self.status, self._ending = "paused" if self._journal.stopping is None else "cancelled", ending
             return
         self._ending = ending if error else self._output(ending.value)
-        is_from_engine = _lacks_verdict(error) or getattr(error, "code", None) in _ENGINE_CODES
+        # A replay does not get as far as these errors.
+        is_full = getattr(error, "code", None) == "JOURNAL_FULL"
+        is_from_engine = is_full or isinstance(error, MisuseError) or _lacks_verdict(error)
         if self._ending.error is error and not is_from_engine:
             await self._auditor.check_ending(ending)
         self._journal.waits.clear()

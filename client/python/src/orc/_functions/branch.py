@@ -21,12 +21,17 @@ Fields = Mapping[str, Any]
 """Some fields of a new entry."""
 
 DIVERGED = "JOURNAL_DIVERGED"
+MISUSED = "FLOW_MISUSED"
 # A replay never suspends by itself, so it lets heartbeats and other handlers pass after this many calls.
 CALLS_PER_TURN = 1000
 STOPPED_CALLS_MAX = 10_000
 
 # Tasks that never end. The garbage collector would throw into them once more.
 _stubborn: set[asyncio.Future[None]] = set()
+
+
+class MisuseError(TaskError):
+    """Ends a function that has used its `Flow` in a way that no replay could repeat."""
 
 
 class DivergedError(SuspendedError):
@@ -113,7 +118,7 @@ class Branch:
         if self.is_stopped:
             return
         if self.error is None and (misuse := self._misuse_at_return()):
-            self.execution.fail(TaskError("USAGE", misuse, retryable=False))
+            self.execution.fail(MisuseError(MISUSED, misuse, retryable=False))
             return
         self.has_ended = True
         self.execution.move_count += 1
@@ -302,21 +307,22 @@ class Branch:
         try:
             return digest(value, self.execution.host.encoder)
         except UsageError as error:
-            await self.refuse(f"the arguments of {key}: {error.detail}. Bind other objects with `functools.partial`")
+            detail = f"the arguments of {key}: {error.detail}. Bind other objects with `functools.partial`"
+            await self.refuse(detail, "INVALID_PAYLOAD")
 
     async def encode_object(self, key: str, value: Any) -> bytes:
         """Encodes the input of a call or a restart, or a question."""
         try:
             encoded = json_bytes({} if value is None else value, self.execution.host.encoder)
         except UsageError as error:
-            await self.refuse(f"the input of {key}: {error.detail}")
+            await self.refuse(f"the input of {key}: {error.detail}", "INVALID_PAYLOAD")
         if not encoded.lstrip().startswith(b"{"):
-            await self.refuse(f"the input of {key} must be a mapping, a dataclass or a model")
+            await self.refuse(f"the input of {key} must be a mapping, a dataclass or a model", "INVALID_PAYLOAD")
         return encoded
 
-    async def refuse(self, detail: str) -> NoReturn:
+    async def refuse(self, detail: str, code: str = MISUSED) -> NoReturn:
         """Fails the task for good, because the code has misused its `Flow`."""
-        self.execution.fail(TaskError("USAGE", detail, retryable=False))
+        self.execution.fail(MisuseError(code, detail, retryable=False))
         await self.halt()
 
     async def diverge(self, key: str, reason: str) -> NoReturn:

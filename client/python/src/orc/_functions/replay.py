@@ -67,11 +67,25 @@ class Replay(TracingHost):
         self._length: int = entries[-1]["number"] if entries else 0
         self._expected = expected
         self._patience = patience
+        self._with_effects: list[str] = []
 
     @property
     def unreached(self) -> str | None:
         """The first expected key that the function has not reached."""
         return next((key for key in self._expected if key not in self.reached), None)
+
+    def on_effects(self, key: str) -> None:
+        self._with_effects.append(key)
+
+    def find_renamed_effects(self) -> DivergedError | None:
+        """Finds a new step with effects that its branch calls while it has not reached a recorded one."""
+        recorded, missed = {entry["key"] for entry in self._entries}, set(self._expected) - self.reached
+        started = (entry["key"] for entry in self._entries if entry["state"] == "started" and entry["key"] in missed)
+        by_branch = {key.rpartition("/")[0]: key for key in reversed(list(started))}
+        for key in self._with_effects:
+            if key not in recorded and (old := by_branch.get(key.rpartition("/")[0])):
+                return DivergedError(old, f"has had its effects, which the new step {key} repeats if it replaces it")
+        return None
 
     async def replay(self, function: Task[..., Any], payload: Any) -> Ending | None:
         """Returns `None` if the function comes to a call without a result."""
