@@ -131,6 +131,26 @@ pub struct SyncJournal {
     pub wait: Option<Millis>,
 }
 
+/// Where a step of a run has its journal.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct JournalRef {
+    /// The id for `GET /tasks/{id}/journal`.
+    pub task_id: String,
+    /// The number of the journal's last entry.
+    pub length: u32,
+}
+
+impl JournalRef {
+    /// The journal of the task `task_id`, with `length` entries.
+    #[must_use]
+    pub fn new(task_id: String, length: u32) -> Self {
+        Self { task_id, length }
+    }
+}
+
 /// The query of `GET /tasks/{id}/journal`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -204,7 +224,13 @@ pub struct JournalEntry {
 
 impl JournalEntry {
     /// An entry without a digest or content.
-    pub fn new(number: u32, key: impl Into<String>, kind: EntryKind, state: EntryState, at: Timestamp) -> Self {
+    pub fn new(
+        number: u32,
+        key: impl Into<String>,
+        kind: EntryKind,
+        state: EntryState,
+        at: Timestamp,
+    ) -> Self {
         Self {
             number,
             key: key.into(),

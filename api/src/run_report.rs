@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
-use super::{GitView, Raw, RunView, StepView, Timestamp, WorkspaceView, trace::TraceContext};
+use super::{
+    GitView, Raw, RunView, StepView, Timestamp, WorkspaceView, journal::JournalRef, trace::TraceContext,
+};
 
 /// A run with the details of its pipeline.
 #[derive(Clone, Debug, Serialize)]
@@ -59,6 +61,9 @@ pub struct RunReport {
     /// `costUsd` is a guess, a further one begins with `the cost is a guess`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// The journal of each step that has recorded an entry, keyed by path.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub journals: BTreeMap<String, JournalRef>,
 }
 
 /// A failed step, which may be inside items, blocks and called workflows.
@@ -109,6 +114,7 @@ impl RunReport {
             is_cost_guessed: false,
             guessed_steps: BTreeSet::new(),
             warnings: Vec::new(),
+            journals: BTreeMap::new(),
         }
     }
 
@@ -157,6 +163,8 @@ impl<'de> Deserialize<'de> for RunReport {
             guessed_steps: BTreeSet<String>,
             #[serde(default)]
             warnings: Vec<String>,
+            #[serde(default)]
+            journals: BTreeMap<String, JournalRef>,
         }
         let text = Raw::deserialize(deserializer)?;
         let added: Added = serde_json::from_str(text.get()).map_err(Error::custom)?;
@@ -176,6 +184,7 @@ impl<'de> Deserialize<'de> for RunReport {
             is_cost_guessed: added.is_cost_guessed,
             guessed_steps: added.guessed_steps,
             warnings: added.warnings,
+            journals: added.journals,
         })
     }
 }

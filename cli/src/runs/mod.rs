@@ -5,6 +5,7 @@ mod details;
 mod folders;
 mod follow;
 mod highlights;
+mod journal;
 mod manual;
 mod pipeline;
 mod progress;
@@ -380,8 +381,11 @@ async fn get(out: &Out, client: &Client, id: &str) -> Result<(), Failure> {
         false => None,
     };
     let summaries = highlights::item_summaries(client, &items).await;
+    let journals =
+        if out.is_human_readable() { journal::tables(out, client, &report).await? } else { Vec::new() };
     out.item(&report, &report.run.id, || {
-        let parts = std::iter::once(run_text(out, &report, &items)).chain(summaries).chain(folders);
+        let parts =
+            std::iter::once(run_text(out, &report, &items)).chain(journals).chain(summaries).chain(folders);
         parts.collect::<Vec<_>>().join("\n")
     })
 }

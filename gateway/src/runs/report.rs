@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::BoxFuture};
 use orc_actors::plan::{files, manual, reuse::last_round};
-use orc_api::{FailedStep, PipelineView, RunReport, to_usd};
+use orc_api::{FailedStep, PipelineView, RunReport, journal::JournalRef, to_usd};
 use orc_domain::{Definition, Highlights, Run, RunId, RunStatus, Step, StepIx};
 
 use crate::{
@@ -135,6 +135,7 @@ impl Gateway {
                 let mut report = RunReport::new(details.view(), pipeline);
                 report.running_since = details.running_since();
                 self.add_costs(&mut report, &details);
+                report.journals = journals(&details);
                 report
             };
             for (step_index, step) in (0..).zip(&mut report.run.steps) {
@@ -244,4 +245,22 @@ impl Gateway {
         let definition = self.cluster.find_definition(parent.definition).await?;
         Ok(Some((parent, definition)))
     }
+}
+
+/// The journals of the run's steps, and of the steps in the latest round of each block.
+fn journals(details: &RunDetails<'_>) -> BTreeMap<String, JournalRef> {
+    let (run, mut journals) = (details.run, BTreeMap::new());
+    let Some(definition) = details.definition else { return journals };
+    for ((place, def), step) in (0..).zip(definition.block(run.block)).zip(&run.steps) {
+        if let Some(journal) = step.journal.as_ref().filter(|journal| journal.length > 0) {
+            let task = orc_domain::TaskId::Step(run.id, place);
+            journals.insert(def.id.to_string(), JournalRef::new(task.to_string(), journal.length));
+        }
+        if let Some((_, child)) = details.blocks.get(&place) {
+            let inner = child.journals.iter();
+            journals
+                .extend(inner.map(|(path, at)| (pipeline_view::inner_path(def, child, path), at.clone())));
+        }
+    }
+    journals
 }

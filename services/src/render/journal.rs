@@ -1,7 +1,7 @@
 //! The public form of a journal's entries, and of what a function waits for.
 
 use orc_api::{ErrorBody, WaitingFor, codes, journal as wire};
-use orc_domain::{Awaited, EntryKey, EntryKind, EntryState, JournalEntry, TaskId, TaskJournal};
+use orc_domain::{Awaited, EntryKey, EntryKind, EntryState, JournalEntry, Step, TaskId, TaskJournal};
 
 use super::{
     one_line,
@@ -57,10 +57,16 @@ pub fn state(state: &EntryState) -> wire::EntryState {
     }
 }
 
+/// Whether the last worker of the step could not replay its journal.
+pub fn has_diverged(step: &Step) -> bool {
+    !step.status.is_terminal() && step.journal.as_ref().is_some_and(|journal| journal.divergence.is_some())
+}
+
 /// Explains a function whose run is paused for its code, or that is parked.
 pub fn waiting_for(journal: &TaskJournal, is_paused: bool) -> Option<WaitingFor> {
     if let Some(failure) = journal.divergence.as_ref().filter(|_| is_paused) {
-        return Some(reason("pause", format!("its code does not fit its journal: {}", failure.message)));
+        let detail = format!("it needs code that fits its journal before it is resumed: {}", failure.message);
+        return Some(reason("pause", detail));
     }
     let waits = Vec::from_iter(journal.open_waits().filter(|_| journal.is_parked));
     let word = match waits.first()?.awaited {

@@ -287,6 +287,9 @@ impl WaitContext {
                     Some(_) => {
                         "the run is paused, and may repeat work from before a restore: resume or terminate it"
                     }
+                    None if run.steps.iter().any(crate::render::journal::has_diverged) => {
+                        "the code of a function does not fit its journal: deploy code that fits, and then resume the run"
+                    }
                     None => "the run is paused until a user resumes it",
                 };
                 Some(WaitingFor { on: vec![run.id.to_string()], ..reason("pause", detail) })
