@@ -54,6 +54,7 @@ INVALID_BODIES = [
     ("data must fit the form", "POST /approvals/{id}/(approve|reject)", "does not fit the form"),
     ("a question needs an answer", "POST /approvals/{id}/approve", "needs a text as its answer"),
     ("only a step asks", "POST /tasks/{id}/questions", "only the task of a step"),
+    ("an entry must fit its kind", "POST /tasks/{id}/journal", "the entry (is no valid|needs a key|has an unknown)|^a write (has at most|needs entries)"),
     ("the latest version stays usable", "POST /workflows/.+/retire", "can be retired"),
     ("a batch needs a filter", "POST /batches", "^an empty filter"),
     ("a budget must belong to the task", "POST /tasks/{id}/questions", "has no such budget"),

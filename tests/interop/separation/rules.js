@@ -46,6 +46,6 @@ export const RULES = {
     sendAttemptHeartbeat getTaskLogs appendLogs streamTaskLogs askQuestion actOnRepository retryTask getTaskCost
     reportSpending waitForTask listWorkflows applyWorkflow validateWorkflow deleteWorkflow getWorkflow putWorkflow
     getWorkflowGraph pauseWorkflow resumeWorkflow listWorkflowVersions getWorkflowVersion diffWorkflowVersions
-    retireWorkflowVersions listWorkspaces getMetrics signalOrStartRun
+    retireWorkflowVersions listWorkspaces getMetrics signalOrStartRun syncJournal getJournal
   `),
 };

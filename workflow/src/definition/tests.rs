@@ -14,6 +14,7 @@ mod agents;
 mod blocks;
 mod budgets;
 mod caches;
+mod calls;
 mod examples;
 mod forms;
 mod habits;

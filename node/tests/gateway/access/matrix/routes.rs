@@ -41,7 +41,7 @@ read         -   GET        state/export state/snapshots state/snapshots/:snapsh
 read         -   GET        state/snapshots/:snapshot/keys state/snapshots/:snapshot/diff
 read         -   GET        cluster cluster/nodes cluster/nodes/:node cluster/config status activity
 read         -   GET        cluster/artifacts
-read         -   GET        actions/limits caches secrets workspaces budgets tasks/:task/spending
+read         -   GET        actions/limits caches secrets workspaces budgets tasks/:task/spending tasks/:task/journal
 read         -   GET        hooks hooks/:workflow/:none/deliveries repos repos/:none repos/:none/deliveries
 read         -   GET        repos/:none/environments repos/:none/files repos/:none/verdicts agent-work agent-work/figures
 read         -   POST       workflows/validate
@@ -64,7 +64,7 @@ write        -   POST       repos/:none/runs
 write        -   PATCH      tasks/:task
 write        -   POST       components/broadcast components/:component/messages
 approve      w   POST       approvals/:approval/approve approvals/:approval/reject
-own          -   POST       tasks/:task/questions
+own          -   POST       tasks/:task/questions tasks/:task/journal
 work         -   GET        components/:component/connect
 own          -   PUT        components/:component
 own          -   POST       components/:component/poll components/:component/heartbeat
@@ -158,6 +158,7 @@ impl Route {
             "tasks/:task/complete"
             | "tasks/:task/checkout"
             | "tasks/:task/repository"
+            | "tasks/:task/journal"
             | "tasks/:task/heartbeat" => r#"{"token": :fence}"#,
             "tasks/:task/questions" => r#"{"token": :fence, "question": {"prompt": "Which?"}}"#,
             "tasks/:task/spending" => r#"{"token": :fence, "costUsd": 0.5}"#,
