@@ -30,7 +30,7 @@ use crate::{
     step_messages::{await_reply, recipient, request},
     supervision::{LeadershipChanged, Ping, Stop, every},
 };
-use plan::progress::{continued_block, continued_call};
+use plan::progress::{continued_block, continued_call, lost_journals};
 
 /// The maximum number of concurrent evaluations. An evaluation spends most of its time waiting for its result
 /// to be committed.
@@ -327,6 +327,12 @@ async fn complete(state: &dyn ReplicatedState, run: &Run, point: EvalPoint, foun
                 Ok(continued) => start.continued = continued,
                 Err(why) => tracing::warn!(run = %run.id, %why, "a block starts over"),
             }
+            if start.continued.is_none()
+                && state.rules() >= Rules::V7
+                && let Ok(Some(failure)) = lost_journals(state.archive(), run.id, step, None).await
+            {
+                return Evaluation::Failed(failure);
+            }
             Evaluation::Block(start)
         }
         (found, _) => found,
@@ -341,6 +347,11 @@ async fn child(state: &dyn ReplicatedState, call: &WorkflowCall) -> Result<Evalu
             Ok(Some(child)) => return Ok(Evaluation::ContinuedChild(Box::new(child))),
             Ok(None) => {}
             Err(why) => tracing::warn!(run = %call.run, %why, "a called workflow starts over"),
+        }
+        if let Some(called) = start.body.as_deref()
+            && let Ok(Some(failure)) = lost_journals(state.archive(), call.run, call.step, Some(called)).await
+        {
+            return Err(failure);
         }
     }
     Ok(Evaluation::Child(Box::new(start)))

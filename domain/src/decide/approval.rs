@@ -90,6 +90,7 @@ fn finds_approval<'a>(
                 return true;
             }
             lists.extend(inner_list(state, definition, step));
+            lists.extend(step.called_blocks().map(|block| (definition, block)));
         } else if let Some((definition, block)) = lists.pop() {
             if seen.insert((definition.id, block)) {
                 steps.extend(definition.block(block).iter().map(|step| (definition, step)));

@@ -297,7 +297,9 @@ pub(super) fn after(state: &State, parent: &Parent, child: &StepOutcome, gated: 
         }
         Role::Round { step, .. } => StartedBlock::at(StepContext::new(state, run, step))
             .map_or_else(Vec::new, |block| block.after_child(child, gated)),
-        Role::Call { step, index } => Vec::from_iter(super::journal::after_call(run, step, index, child)),
+        Role::Call { step, index } => {
+            Vec::from_iter(super::journal::after_call(run, step, index, child, gated))
+        }
         Role::Handler(job) => vec![Event::HandlerEnded { run: run.id, job, outcome: child.clone() }],
     }
 }

@@ -73,6 +73,15 @@ fn written(state: &mut State, id: TaskId, entries: &[JournalEntry]) {
         }
     });
     renew_default_timeout(state, id);
+    forbid_restart_of_job(state, id);
+}
+
+/// A job that starts again would not make the files of recorded steps again.
+fn forbid_restart_of_job(state: &mut State, id: TaskId) {
+    let row = state.tasks.get(&id).and_then(|task| state.workspaces.get(&task.workspace()?.key));
+    if let Some(row) = row.filter(|row| row.seals().is_some_and(|seals| !seals.is_fixed)) {
+        state.change_seals(&row.key.clone(), |seals| seals.is_fixed = true);
+    }
 }
 
 /// The default time limit of a run would end a function that works for a long time, or for ever.

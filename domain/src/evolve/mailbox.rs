@@ -84,12 +84,14 @@ pub(super) fn run_created(state: &mut State, create: &CreateRun) {
     };
     take_over_from_earlier_try(state, &run);
     if may_repeat_steps(state, &run) {
-        // A journal that continues has its signals.
-        let has_journal =
-            |place: StepIx| run.steps.get(usize::from(place)).is_some_and(|step| step.journal.is_some());
-        give_back(state, run.id, |step| is_repeated(&run, step) && !has_journal(step.0));
+        give_back(state, run.id, |step| needs_signals_again(&run, step));
     }
     note_continuation(state, &run);
+}
+
+/// A journal that continues has its signals.
+fn needs_signals_again(run: &Run, step: &(StepIx, u32)) -> bool {
+    is_repeated(run, step) && run.steps.get(usize::from(step.0)).is_none_or(|step| step.journal.is_none())
 }
 
 /// Lets the signals wait again that these steps of a run have taken, or any steps inside them.
@@ -159,7 +161,7 @@ fn take_over_from_earlier_try(state: &mut State, run: &Run) {
         state.change_run(parent, |parent| parent.mailbox_mut().signals.retain(|signal| !is_held(signal)));
         state.change_run(run.id, |run| run.mailbox_mut().signals = held);
         // A new try of an item begins again, although it is not a retry itself.
-        give_back(state, run.id, |step| is_repeated(run, step));
+        give_back(state, run.id, |step| needs_signals_again(run, step));
     }
 }
 

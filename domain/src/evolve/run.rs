@@ -156,6 +156,11 @@ pub(super) fn ended(state: &mut State, event: &Event) {
         for step in run.steps.iter_mut().filter(|step| !step.status.is_terminal()) {
             set_step_status(step, StepStatus::Cancelled);
         }
+        // A terminated run does not wait for its calls, and neither may a retry that reuses their steps.
+        run.steps
+            .iter_mut()
+            .filter_map(|step| step.journal.as_mut())
+            .for_each(|journal| journal.waits.clear());
         run.open_steps = 0;
     });
     if let Some(Parent { run: parent, role: Role::Round { step, .. }, .. }) = parent.as_deref() {

@@ -269,6 +269,7 @@ impl<'a> JobView<'a> {
         let has_effects = |run: &Run| run.environment().is_some() || self.state.is_declared_with_effects(run);
         let is_large = step.foreach_progress().is_some_and(|items| items.total > CHUNK_ITEMS);
         if join_of(steps, place).is_some()
+            || step.journal.is_some()
             || self.state.with_ancestors(run).any(has_effects)
             || self.seals.has_sealed_inside(&(self.state.path_of_run(run) + &def.id))
             || (is_large && self.is_used_by(def))

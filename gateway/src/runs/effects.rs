@@ -1,12 +1,15 @@
 //! Keeps a retry from silently repeating a completed deployment. A failed item, a loop, and a block with `finally`
 //! are repeated as a whole.
 
-use std::sync::Arc;
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    sync::Arc,
+};
 
 use orc_actors::plan::manual::was_undone;
 use orc_api::codes;
 use orc_domain::{Definition, Job, Role, RuleChange, Run, RunStatus, StepDef, StepStatus};
-use orc_internal::actions::is_of_user;
+use orc_workflow::definition::is_handler;
 
 use crate::{Gateway, http::problem::Refusal};
 
@@ -17,8 +20,7 @@ impl Gateway {
         definition: &Definition,
     ) -> Result<(), Refusal> {
         // Only the journal of a function shows its effects.
-        let may_have_effects =
-            |step: &StepDef| step.has_effects() || step.action().is_some_and(|action| is_of_user(action));
+        let may_have_effects = |step: &StepDef| step.has_effects() || is_handler(step);
         if !self.cluster.rules().has(RuleChange::EffectsAreNotRepeated)
             || !definition.blocks.iter().flatten().any(may_have_effects)
         {
@@ -39,6 +41,7 @@ impl Gateway {
             if let Some(place) = (0..steps.len()).find(|place| is_whole && has_acted(place)) {
                 return Err(refusal(&steps[place], &top.unwrap_or_default()));
             }
+            let mut repeated_calls = BTreeMap::new();
             for (child, role) in self.cluster.children_of(&run).await? {
                 let (Role::Item { step, .. } | Role::Round { step, .. } | Role::Call { step, .. }) = role
                 else {
@@ -51,6 +54,15 @@ impl Gateway {
                 let Some(child) = self.cluster.find_run(child).await?.filter(|child| child.block > 0) else {
                     continue;
                 };
+                if matches!(role, Role::Call { .. }) && !is_whole && child.status != RunStatus::Completed {
+                    let repeated = match repeated_calls.entry(step) {
+                        Entry::Occupied(known) => known.into_mut(),
+                        Entry::Vacant(new) => new.insert(self.repeated_calls(&run.steps[step]).await?),
+                    };
+                    if !repeated.contains(&child.id) {
+                        continue;
+                    }
+                }
                 let is_loop = steps[step].as_block().is_some_and(|block| block.repeat.is_some());
                 let index = if let Role::Item { index, .. } = role { Some(index) } else { None };
                 if is_whole || is_loop || child.status != RunStatus::Completed {

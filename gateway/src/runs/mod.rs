@@ -11,6 +11,7 @@ pub mod manual;
 pub mod paths;
 pub mod relatives;
 pub mod repeat;
+mod repeated_calls;
 pub mod report;
 pub mod start;
 mod step_task;

@@ -53,8 +53,16 @@ pub async fn sync(gateway: Arc<Gateway>, call: Call) -> Answered {
         outcome.result?;
         gateway.cluster.wait_applied(outcome.rev).await?;
     }
-    // After the attempt's end, the journal may have been restarted or deleted.
-    let page = page(&gateway, task, &gateway.cluster.journal(task).unwrap_or_default(), body.after).await;
+    let page = loop {
+        let journal = gateway.cluster.journal(task).unwrap_or_default();
+        let page = page(&gateway, task, &journal, body.after).await;
+        // A restart deletes the entries that an overlapping call is reading.
+        if page.is_ok() || gateway.cluster.journal(task).is_none_or(|now| now.discarded == journal.discarded)
+        {
+            break page;
+        }
+    };
+    // After the attempt's end, the journal may have been deleted.
     if gateway.cluster.task(&task).is_none_or(|task| !task.is_current(token)) {
         return Err(Rejection::StaleAttempt { task, token }.into());
     }

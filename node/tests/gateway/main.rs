@@ -28,6 +28,7 @@ mod invalid_requests;
 // Only a debug build can make a job panic.
 #[cfg(debug_assertions)]
 mod jobs;
+mod journal_retries;
 mod laws;
 mod leak_check;
 #[path = "../../../tests/src/leaks.rs"]

@@ -1,6 +1,6 @@
 //! Reads `calls`: the steps that the function of a task may start as child runs.
 
-use orc_domain::{Rules, Text};
+use orc_domain::{Rules, StepDef, StepKind, Text};
 
 use super::{
     error::code,
@@ -12,6 +12,17 @@ use super::{
     tree::Node,
 };
 use crate::expression::CALL_INPUT;
+
+/// Whether a handler of the user's own worker executes the step. Any such handler may keep a journal.
+pub fn is_handler(step: &StepDef) -> bool {
+    step.action().is_some_and(|action| orc_internal::actions::is_of_user(action))
+}
+
+/// Whether the step has the form that the libraries give to a function: `calls`, or a computed payload.
+pub fn is_function(step: &StepDef) -> bool {
+    let is_computed = matches!(&step.kind, StepKind::Task { config, templated: true, .. } if config.as_str().starts_with('"'));
+    is_computed || !step.options.calls.is_empty()
+}
 
 pub(super) struct CallDraft<'n> {
     pub(super) name: Text,

@@ -85,6 +85,7 @@ pub use budget::{BUDGET_FIELD, BadAmount, Budgets};
 use bundle::Bundler;
 pub use cache::Definitions;
 pub use call::custom_event_type;
+pub use calls::{is_function, is_handler};
 use error::Report;
 pub use error::{DefinitionError, DefinitionErrors, code};
 pub use inputs::InputSchema;

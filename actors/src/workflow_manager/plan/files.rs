@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use orc_domain::{
-    BlockIx, Definition, Json, Manual, Reuse, Run, RunId, Step, StepDef, StepIx, StepKind, StepStatus, Text,
-    Unreadable,
+    BlockIx, CHUNK_ITEMS, Definition, Json, Manual, Reuse, Run, RunId, Step, StepDef, StepIx, StepKind,
+    StepStatus, Text, Unreadable,
 };
+use orc_workflow::definition::is_handler;
 
 use super::progress::{Progress, earlier_call};
 use super::reuse::{Start, last_round, reached};
@@ -118,6 +119,9 @@ pub async fn has_completed_effects(
 ) -> Result<bool, Unreadable> {
     let def = &definition.block(run.block)[usize::from(place)];
     let is_unreached = def.as_block().is_some() && run.steps[usize::from(place)].work.is_none();
+    if has_recorded_effects(archive, run, definition, place).await? {
+        return Ok(true);
+    }
     if has_results(run, place) && !is_unreached {
         return Ok(is_inside || has_effects(definition, def));
     }
@@ -129,6 +133,38 @@ pub async fn has_completed_effects(
             .await?
         {
             return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Whether a function in the step has begun work with effects, or has made calls that may have some.
+async fn has_recorded_effects(
+    archive: &dyn Archive,
+    run: &Run,
+    definition: &Definition,
+    place: StepIx,
+) -> Result<bool, Unreadable> {
+    let def = &definition.block(run.block)[usize::from(place)];
+    if let Some(journal) = &run.steps[usize::from(place)].journal {
+        return Ok(journal.has_effects || (journal.calls.is_some() && has_effects(definition, def)));
+    }
+    if !contains(definition, def, is_handler) {
+        return Ok(false);
+    }
+    let mut children = Vec::from_iter(last_round(run, place));
+    if let Some((owner, total)) = archive.run_with_items(run, place).await? {
+        for number in 0..total.div_ceil(CHUNK_ITEMS) {
+            let chunk = archive.chunk(owner, place, number).await?;
+            children.extend(chunk.iter().flat_map(|chunk| &chunk.items).filter_map(|item| item.run));
+        }
+    }
+    for child in children {
+        let Some(child) = archive.find_run(child).await? else { continue };
+        for (place, _) in (0..).zip(&child.steps) {
+            if Box::pin(has_recorded_effects(archive, &child, definition, place)).await? {
+                return Ok(true);
+            }
         }
     }
     Ok(false)
@@ -171,13 +207,14 @@ pub fn order_tolerated_failures(run: &Run, definition: &Definition, start: &mut 
     }
 }
 
-fn contains(definition: &Definition, step: &StepDef, matches: fn(&StepDef) -> bool) -> bool {
+pub(super) fn contains(definition: &Definition, step: &StepDef, matches: fn(&StepDef) -> bool) -> bool {
     let inner = match &step.kind {
         StepKind::Block(block) => definition.block(block.body),
         StepKind::ForEach { block, .. } => definition.block(*block),
         _ => &[],
     };
-    matches(step) || inner.iter().any(|inner| contains(definition, inner, matches))
+    let called = step.called_blocks().flat_map(|block| definition.block(block));
+    matches(step) || inner.iter().chain(called).any(|inner| contains(definition, inner, matches))
 }
 
 /// The workspaces of the completed tasks in a step.

@@ -3,16 +3,17 @@
 use std::sync::Arc;
 
 use orc_domain::{
-    CHUNK_ITEMS, ChildStart, Conclusion, ContinuedBlock, ContinuedChild, CreateRun, Definition, ForEachItem,
-    Item, Job, Json, Mailbox, ReusedItems, RuleChange, Rules, Run, RunExtension, RunId, Step, StepDef,
-    StepIx, StepKind, Unreadable, Work, shorten_printed,
+    CHUNK_ITEMS, ChildStart, Conclusion, ContinuedBlock, ContinuedChild, CreateRun, Definition, Failure,
+    ForEachItem, Item, Job, Json, Mailbox, ReusedItems, RuleChange, Rules, Run, RunExtension, RunId, Step,
+    StepDef, StepIx, StepKind, Unreadable, Work, shorten_printed,
 };
+use orc_workflow::definition::{is_function, is_handler};
 
 use super::{
     PlanError,
     files::{
-        BlockPlace, Gone, LostArtifacts, has_completed_effects, has_workspaces, order_tolerated_failures,
-        steps_without_files,
+        BlockPlace, Gone, LostArtifacts, contains, has_completed_effects, has_workspaces,
+        order_tolerated_failures, steps_without_files,
     },
     reuse::{
         Start, carried, continue_journals, keeps_items, last_round, reusable_items, size_of, uncached_steps,
@@ -323,19 +324,60 @@ pub(super) async fn earlier_call(
     run: &Run,
     step_index: StepIx,
 ) -> Result<Option<RunId>, Unreadable> {
+    let found = search_earlier_runs(archive, run, step_index).await?;
+    Ok(if let EarlierChild::Found(child) = found { Some(child) } else { None })
+}
+
+enum EarlierChild {
+    Found(RunId),
+    NeverStarted,
+    /// The run that would know it has been deleted.
+    Unknown(RunId),
+}
+
+async fn search_earlier_runs(
+    archive: &dyn Archive,
+    run: &Run,
+    step_index: StepIx,
+) -> Result<EarlierChild, Unreadable> {
     let (mut kept, mut earlier) = (run.kept.iter().any(|kept| kept.step == step_index), run.earlier);
     for _ in 0..EARLIER_MAX {
-        let Some(id) = earlier.filter(|_| kept) else { return Ok(None) };
-        let Some(run) = archive.find_run(id.run).await? else { return Ok(None) };
+        let Some(id) = earlier.filter(|_| kept) else { return Ok(EarlierChild::NeverStarted) };
+        let Some(run) = archive.find_run(id.run).await? else { return Ok(EarlierChild::Unknown(id.run)) };
         if let Some(child) = last_round(&run, step_index) {
-            return Ok(Some(child));
+            return Ok(EarlierChild::Found(child));
         }
         if let Some(Work::Child(child)) =
             run.steps.get(usize::from(step_index)).and_then(|step| step.work.as_deref())
         {
-            return Ok(Some(*child));
+            return Ok(EarlierChild::Found(*child));
         }
         (kept, earlier) = (run.kept.iter().any(|kept| kept.step == step_index), run.earlier);
     }
-    Ok(None)
+    Ok(EarlierChild::NeverStarted)
+}
+
+/// Fails a retried block or call that cannot continue its functions, because their journals were deleted with the
+/// earlier run. `called` is the definition of a `workflow` step.
+pub async fn lost_journals(
+    archive: &dyn Archive,
+    run: RunId,
+    step_index: StepIx,
+    called: Option<&Definition>,
+) -> Result<Option<Failure>, Unreadable> {
+    let Some(run) = archive.find_run(run).await? else { return Ok(None) };
+    let EarlierChild::Unknown(deleted) = search_earlier_runs(archive, &run, step_index).await? else {
+        return Ok(None);
+    };
+    let Some(own) = archive.find_definition(run.definition).await? else { return Ok(None) };
+    // Only a block is known to have begun. A call of ordinary handlers starts over.
+    let may_have_journals = match called {
+        Some(called) => called.steps.iter().any(|step| contains(called, step, is_function)),
+        None => contains(&own, &own.block(run.block)[usize::from(step_index)], is_handler),
+    };
+    let message = format!(
+        "the run {deleted} has been deleted, so the steps that its handlers have recorded are unknown: begin again with \
+         `orc runs rerun`"
+    );
+    Ok(may_have_journals.then(|| Failure::new("JOURNAL_LOST", message)))
 }

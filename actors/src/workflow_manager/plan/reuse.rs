@@ -211,7 +211,11 @@ pub fn continue_journals(run: &Run, start: &Start, carried: &mut Vec<(StepIx, St
         match carried.iter_mut().find(|(known, _)| *known == step_index) {
             Some((_, known)) if known.status.is_terminal() => {}
             Some((_, played)) => played.journal = Some(journal),
-            None => carried.push((step_index, Step { journal: Some(journal), ..Step::pending() })),
+            None => {
+                // An output from the cache does not replace work that has begun.
+                let cache = Some(Box::new(StepCache::Anew(None)));
+                carried.push((step_index, Step { journal: Some(journal), cache, ..Step::pending() }));
+            }
         }
     }
 }

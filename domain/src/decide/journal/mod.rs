@@ -145,7 +145,13 @@ pub(super) fn after_question(state: &State, id: RunId, place: StepIx, number: u3
 }
 
 /// Follows the end of a child run. Its result is recorded even after the step's end, so that a retry does not repeat it.
-pub(super) fn after_call(run: &Run, place: StepIx, index: u32, outcome: &StepOutcome) -> Option<Event> {
+pub(super) fn after_call(
+    run: &Run,
+    place: StepIx,
+    index: u32,
+    outcome: &StepOutcome,
+    is_gated: bool,
+) -> Option<Event> {
     let (id, step) = (TaskId::Step(run.id, place), &run.steps[usize::from(place)]);
     let journal = step.journal.as_ref()?;
     let is_own = |wait: &&OpenWait| matches!(wait.awaited, Awaited::Call { index: own, .. } if own == index);
@@ -156,6 +162,11 @@ pub(super) fn after_call(run: &Run, place: StepIx, index: u32, outcome: &StepOut
     let is_stopping =
         journal.stopping.is_some() || run.is_winding_down() || step.status != StepStatus::Running;
     let state = match outcome {
+        StepOutcome::Completed(_) if is_gated => {
+            let message =
+                format!("`{}`: a condition or a newer deployment has ended the call early", wait.name.key);
+            EntryState::Failed(Failure::new("CALL_SKIPPED", message))
+        }
         StepOutcome::Completed(output) => EntryState::Completed(output.clone()),
         StepOutcome::Failed(failure) | StepOutcome::TimedOut(failure) => EntryState::Failed(failure.clone()),
         StepOutcome::Cancelled(reason) if is_stopping => EntryState::Cancelled(reason.clone()),

@@ -1,6 +1,6 @@
 //! Decides one write of a worker. An entry that cannot be accepted is stored as a failure, so that the others are kept.
 
-use alloc::{boxed::Box, format, string::String, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeSet, format, string::String, vec::Vec};
 
 use super::{cancel_call, withdraw_question};
 use crate::{
@@ -32,11 +32,8 @@ pub(super) fn decide(state: &State, request: &WriteJournal) -> Decided {
         check_room(journal, &entries)?;
     }
     let mut events = Vec::new();
-    let unread = if restarts {
-        Vec::from_iter(dropped.iter().map(|wait| wait.number))
-    } else {
-        request.dropped.clone()
-    };
+    let unread = dropped.iter().map(|wait| wait.number).chain(request.dropped.iter().copied());
+    let unread = Vec::from_iter(BTreeSet::from_iter(unread));
     if let Some(step) = step.filter(|_| !unread.is_empty()) {
         events.push(JournalChange::Dropped(unread).of(id));
         for wait in dropped {

@@ -50,7 +50,6 @@ fn take_back(state: &mut State, id: RunId, places: &[StepIx], items: &[(RunId, S
     let is_gated = (0..).zip(steps.iter().zip(&run.steps)).any(|(place, (def, step))| {
         !places.contains(&place) && def.has_gated(step) && join_of(steps, place).is_none()
     });
-    places.iter().for_each(|place| crate::evolve::journal::discard(state, crate::TaskId::Step(id, *place)));
     state.change_run(id, |run| {
         for &place in places {
             let mut old = core::mem::replace(&mut run.steps[usize::from(place)], Step::pending());

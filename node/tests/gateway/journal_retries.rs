@@ -1,0 +1,176 @@
+//! The journals of functions in retries, and the calls of functions, as a polling worker sees them.
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::{
+    driver::{PollingWorker, ended, id_of, start_run},
+    node::{Answer, NodeClient, shared, until},
+};
+
+/// An attempt, which reads its whole journal before each write.
+struct Attempt {
+    node: NodeClient,
+    task: Value,
+}
+
+impl Attempt {
+    async fn take(node: &NodeClient, worker: &PollingWorker) -> Attempt {
+        Attempt { node: node.clone(), task: worker.take().await }
+    }
+
+    async fn sync(&self, mut body: Value) -> Value {
+        body["token"] = self.task["token"].clone();
+        let path = format!("/tasks/{}/journal", self.task["taskId"].as_str().expect("an id"));
+        self.node.post(&path, &body.to_string()).await.ok(200)
+    }
+
+    async fn write(&self, mut entry: Value, drop: &[u32]) {
+        let length = self.sync(json!({})).await["length"].clone();
+        entry["begunAfter"] = length.clone();
+        self.sync(json!({ "after": length, "entries": [entry], "drop": drop })).await;
+    }
+
+    async fn entry(&self, number: u32) -> Value {
+        until(|| async { self.sync(json!({ "after": number - 1 })).await["entries"].get(0).cloned() }).await
+    }
+}
+
+fn wait(key: &str, kind: &str, name: &str) -> Value {
+    json!({ "key": key, "kind": kind, "state": "waiting", "name": name, "value": {} })
+}
+
+fn done(key: &str, kind: &str, value: u32) -> Value {
+    json!({ "key": key, "kind": kind, "state": "completed", "value": value })
+}
+
+async fn retry(node: &NodeClient, run: &str) -> Answer {
+    ended(node, run).await;
+    node.post(&format!("/runs/{run}/retry"), "{}").await
+}
+
+async fn node_and_worker(action: &str) -> (NodeClient, PollingWorker) {
+    let node = shared().await;
+    let worker = PollingWorker::new(&node, action, &[action]).await;
+    (node, worker)
+}
+
+#[tokio::test]
+async fn a_retry_ends_although_a_call_was_stopping_when_its_run_was_terminated() {
+    let (node, worker) = node_and_worker("left-call").await;
+    let calls = json!({ "work": { "action": "left-call" } });
+    let steps = json!([{ "id": "main", "action": "left-call", "calls": calls }, { "action": "left-call" }]);
+    let run = start_run(&node, &json!({ "name": "left call", "steps": steps })).await;
+    let attempt = Attempt::take(&node, &worker).await;
+    attempt.write(wait("work#0", "call", "work"), &[]).await;
+    worker.take().await;
+    worker.finish(&attempt.task, json!(1)).await;
+    worker.take().await;
+    node.post(&format!("/runs/{run}/terminate"), "{}").await.ok(200);
+    let again = id_of(&retry(&node, &run).await.ok(201));
+    worker.complete(json!(2)).await;
+    assert_eq!(ended(&node, &again).await["status"], "completed");
+}
+
+#[tokio::test]
+async fn a_retried_child_workflow_takes_no_signal_twice() {
+    let (node, worker) = node_and_worker("paid-once").await;
+    let child = json!({ "name": "paid-once", "steps": [{ "action": "paid-once" }] });
+    node.put("/workflows/paid-once", &child.to_string()).await.ok(201);
+    let run = start_run(&node, &json!({ "name": "payer", "steps": [{ "workflow": "paid-once" }] })).await;
+    let pay = async |attempt: &Attempt, amount: &str| {
+        let run = attempt.task["runId"].as_str().expect("an id");
+        node.post(&format!("/runs/{run}/signals/pay"), amount).await.ok(200);
+    };
+    let first = Attempt::take(&node, &worker).await;
+    first.write(wait("pay#0", "signal", "pay"), &[]).await;
+    pay(&first, "1").await;
+    worker.fail_taken(&first.task).await;
+    retry(&node, &run).await.ok(201);
+    let second = Attempt::take(&node, &worker).await;
+    second.write(wait("pay#1", "signal", "pay"), &[]).await;
+    pay(&second, "2").await;
+    assert_eq!([second.entry(2).await, second.entry(4).await].map(|entry| entry["value"].clone()), [1, 2]);
+}
+
+#[tokio::test]
+async fn a_retry_is_refused_only_if_it_would_repeat_a_call_with_effects() {
+    let (node, worker) = node_and_worker("half-done").await;
+    let half = json!({ "steps": [{ "action": "echo", "effects": true }, { "action": "half-done" }] });
+    let definition =
+        json!({ "name": "half", "steps": [{ "action": "half-done", "calls": { "half": half } }] });
+    for (later, status) in [
+        (done("undo#0", "step", 0), 201),
+        (done("fork#0/1/other#0", "step", 0), 409),
+        (done("fork#0", "race", 0), 409),
+        (done("fork#0", "race", 1), 201),
+    ] {
+        let run = start_run(&node, &definition).await;
+        let attempt = Attempt::take(&node, &worker).await;
+        attempt.write(wait("fork#0/0/half#0", "call", "half"), &[]).await;
+        worker.fail().await;
+        attempt.entry(2).await;
+        attempt.write(later, &[]).await;
+        worker.fail_taken(&attempt.task).await;
+        let answer = retry(&node, &run).await;
+        if status == 201 {
+            answer.ok(201);
+            worker.complete(json!(1)).await;
+        } else {
+            answer.problem(status, "INVALID_TRANSITION");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_block_whose_journal_was_deleted_does_not_start_over() {
+    let (node, worker) = node_and_worker("forgotten").await;
+    let steps = json!([{ "steps": [{ "action": "forgotten" }] }]);
+    let definition = json!({ "name": "forgotten", "concurrency": { "group": "one" }, "steps": steps });
+    let run = start_run(&node, &definition).await;
+    let attempt = Attempt::take(&node, &worker).await;
+    attempt.write(done("charge#0", "step", 1), &[]).await;
+    worker.fail_taken(&attempt.task).await;
+    start_run(&node, &definition).await;
+    let holder = worker.take().await;
+    let again = id_of(&retry(&node, &run).await.ok(201));
+    node.call(Method::DELETE, &format!("/runs/{run}"), "").await;
+    worker.finish(&holder, json!(1)).await;
+    assert_eq!(ended(&node, &again).await["error"]["code"], "JOURNAL_LOST");
+}
+
+#[tokio::test]
+async fn a_call_that_a_condition_ends_does_not_count_as_done() {
+    let (node, worker) = node_and_worker("gated-call").await;
+    let calls = json!({ "deploy": { "steps": [{ "condition": "1 == 2" }, { "action": "echo" }] } });
+    start_run(&node, &json!({ "name": "gated", "steps": [{ "action": "gated-call", "calls": calls }] }))
+        .await;
+    let attempt = Attempt::take(&node, &worker).await;
+    attempt.write(wait("deploy#0", "call", "deploy"), &[]).await;
+    assert_eq!(attempt.entry(2).await["error"]["code"], "CALL_SKIPPED");
+}
+
+#[tokio::test]
+async fn an_approval_in_a_call_binds_the_variables() {
+    let (node, worker) = node_and_worker("bound-call").await;
+    let calls = json!({ "ok": { "approval": { "prompt": "Pay ${{ call.sum }}?", "selfApproval": false } } });
+    let steps = json!([
+        { "action": "bound-call", "with": { "sum": "${{ vars.sum }}" }, "calls": calls },
+        { "action": "echo", "with": { "sum": "${{ vars.sum }}" } },
+    ]);
+    let run = start_run(&node, &json!({ "name": "bound", "vars": { "sum": 1 }, "steps": steps })).await;
+    worker.take().await;
+    node.post(&format!("/runs/{run}/vars"), r#"{"sum": 1000}"#).await.problem(409, "INVALID_TRANSITION");
+}
+
+#[tokio::test]
+async fn a_restart_returns_the_signal_of_a_dropped_wait() {
+    let (node, worker) = node_and_worker("restarted").await;
+    let run = start_run(&node, &json!({ "name": "restarted", "steps": [{ "action": "restarted" }] })).await;
+    let attempt = Attempt::take(&node, &worker).await;
+    attempt.write(wait("add#0", "signal", "add"), &[]).await;
+    node.post(&format!("/runs/{run}/signals/add"), "7").await.ok(200);
+    attempt.write(done("restart#0", "restart", 0), &[1]).await;
+    attempt.write(wait("add#0", "signal", "add"), &[]).await;
+    assert_eq!(attempt.entry(5).await["value"], 7);
+}
