@@ -6,6 +6,7 @@ mod access;
 mod artifacts;
 mod breaks;
 mod faults;
+mod functions;
 mod harness;
 mod http;
 mod interrupt;

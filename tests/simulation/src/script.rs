@@ -23,7 +23,7 @@ use tokio::{
 };
 
 use crate::{
-    access, artifacts,
+    access, artifacts, functions,
     harness::{Harness, Phase},
     http::{ApiRequest, Http},
     interrupt, limits, load, operator, pipelines,
@@ -110,6 +110,9 @@ fn begin_load(harness: &Rc<Harness>, rng: &mut Rng) -> (JoinSet<Result<()>>, Joi
     }
     if harness.limits.scenario.get().is_some() {
         starts.spawn_local(limits::exceed(harness.clone(), rng.fork()));
+    }
+    if harness.has_newest_rules.get() {
+        starts.spawn_local(functions::run(harness.clone(), rng.fork()));
     }
     (load, starts)
 }
