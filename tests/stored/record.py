@@ -114,6 +114,7 @@ def main(folder: Path) -> None:
         cluster.start_worker("worker", *actions, "--workspaces", processes.data("work"))
         ended = [*finish_work(), cancel_by_hook()]
         started = {"change": start("change", CHANGE, workspace=True), "question": park_at_budget()}
+        started["function"], journal = park_function()
         started["batch"], absent = signal_by_key(), leave_deployment()
         started["sealed job"] = start("job", JOB, workspace=True)
         await_approval("job")
@@ -126,7 +127,7 @@ def main(folder: Path) -> None:
         moves = "/events?types=workflow.workspaceMoved"
         until("the workspace leaves its disk", lambda: call("GET", moves)["items"], within=120)
         until("the worker is absent", lambda: call("GET", "/events?types=task.workerAbsent")["items"], within=120)
-        recorded = leave_work_and_read(ended, started) | {"absent": absent}
+        recorded = leave_work_and_read([*ended, journal], started) | {"absent": absent}
         cluster.orc("cluster", "backup", folder / "backup")
         cluster.nodes[0].stop()
         (cluster.folder / "token").write_text(str(cluster.admin_token))
@@ -204,6 +205,28 @@ def park_at_budget() -> str:
     send("fail", error={"code": "TASK_PARKED", "message": "waits"})
     call("DELETE", "/components/asker")
     return run
+
+
+def park_function() -> tuple[str, str]:
+    """Acts as a function's worker. Returns a run that waits for the signal `go`, and the path of its journal."""
+    call("PUT", "/components/coder", {"capabilities": ["function"]})
+    step = {"id": "main", "action": "function", "with": "${{ inputs }}", "calls": {"echo": ECHO}}
+    run = start("function", [step])
+    [task] = until("the task is delivered", lambda: call("POST", "/components/coder/poll", {"wait": 1000})["tasks"])
+    journal, token = f"/tasks/{task['taskId']}/journal", task["token"]
+    entries = [
+        {"key": "plan#0", "kind": "step", "state": "completed", "digest": "9f86", "value": ["Grüße"]},
+        {"key": "mail#0", "kind": "step", "state": "failed", "error": {"code": "BOUNCED", "message": "no such user"}},
+        {"key": "all#0/0/echo#0", "kind": "call", "state": "waiting", "name": "echo", "value": {}},
+        {"key": "all#0/1/nap#0", "kind": "sleep", "state": "waiting", "duration": "24h"},
+        {"key": "all#0/2/go#0", "kind": "signal", "state": "waiting", "name": "go"},
+    ]
+    call("POST", journal, {"token": token, "entries": entries})
+    until("the call ends", lambda: call("GET", journal)["length"] == 6)
+    report = {"token": token, "error": {"code": "TASK_PARKED", "message": "waits"}}
+    call("POST", f"/tasks/{task['taskId']}/fail?wait=journal&seen=6", report)
+    call("DELETE", "/components/coder")
+    return run, journal
 
 
 def signal_by_key() -> str:

@@ -124,6 +124,7 @@ impl Node {
             "--allow=echo,run",
             "--exec=train_on_gpu=cat",
             "--exec=ask=cat",
+            "--exec=function=cat",
             "--agent=editor=cat",
             "--exec=nobody_offers_this=cat",
             "--addr",
@@ -153,7 +154,7 @@ impl Node {
                 );
             }
         }
-        for run in ["signal", "batch"].into_iter().filter_map(|name| stored.alive.get(name)) {
+        for run in ["signal", "batch", "function"].into_iter().filter_map(|name| stored.alive.get(name)) {
             self.call(Method::POST, &format!("/runs/{run}/signals/go")).await?;
         }
         if let Some(run) = &stored.absent {
@@ -165,7 +166,7 @@ impl Node {
         }
         let runs = ["approval", "signal", "no worker"].map(|name| &stored.alive[name]);
         // The last steps of two runs need the files of a checkpoint and of a seal.
-        let newer = ["commit", "repair", "question", "subject", "job", "batch"]
+        let newer = ["commit", "repair", "question", "subject", "job", "batch", "function"]
             .into_iter()
             .chain(["change", "sealed job"].into_iter().filter(|_| has_files));
         let runs = runs
