@@ -7,11 +7,12 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 
+// The double may have to download its schema, so it precedes the model, whose import takes the network away.
+import { startBridge, startLinear } from "./linear/api.js";
 import { USD_PER_ANSWER, claudeEnvironment, startClaudeApi } from "./claude/api.js";
 import { eventually, scope, startCluster, temporaryFolder } from "./cluster.js";
 import { deliver, pullRequest } from "./github/deliveries.js";
 import { startGitHub } from "./github/double.js";
-import { startBridge, startLinear } from "./linear/api.js";
 
 const WORKFLOW = readFileSync(new URL("../../examples/bridges/preview.yaml", import.meta.url), "utf8");
 const SECRET = "a secret of the hook";

@@ -15,11 +15,14 @@ const ADDITIONS = `
   enum LabelGroupType { singleSelect multiSelect }
   extend type IssueLabel { groupType: LabelGroupType }`;
 
+/** The import downloads the file, because a test of real agents has no network afterwards. */
+const FILE = cachedFile() ?? download();
+
 let schema;
 
 export function linearSchema() {
   const options = { assumeValid: true, noLocation: true };
-  schema ??= buildSchema(readFileSync(cachedFile() ?? download(), "utf8") + ADDITIONS, options);
+  schema ??= buildSchema(readFileSync(FILE, "utf8") + ADDITIONS, options);
   return schema;
 }
 

@@ -4,8 +4,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { cluster, shareCluster } from "../claude/harness.js";
+// The double may have to download its schema, so it precedes the harness, which takes the network away.
 import { startLinear } from "../linear/api.js";
+import { cluster, shareCluster } from "../claude/harness.js";
 import { trackerOfLinear } from "../backlogs/trackers.js";
 import { landRequirement } from "./requirement.js";
 
