@@ -15,9 +15,13 @@ pub(super) fn changed(state: &mut State, event: &AttemptEvent) {
             *all.counts.entry(*cause).or_default() += 1;
             all.latest = Some(*cause);
         }),
-        AttemptEvent::Absent { task, absence } => {
-            state.change_task(task, |task| task.absence = Some(Box::new(absence.clone())));
-        }
+        AttemptEvent::Absent { task, absence } => state.change_task(task, |task| {
+            // Time that the attempt has got for its work must not delay its move to another worker.
+            if !absence.is_exclusive {
+                task.due_min = task.due_min.min(absence.due_at());
+            }
+            task.absence = Some(Box::new(absence.clone()));
+        }),
         AttemptEvent::Returned { task, until } | AttemptEvent::Postponed { task, until } => {
             state.change_task(task, |task| (task.absence, task.due_min) = (None, Some(*until)));
         }

@@ -4,6 +4,7 @@ use crate::{
     CheckpointPart::{Base, Changes, Conversation, Final, Unsaved},
     state::indexes::Indexes,
     tests::{
+        absence::lose_session,
         histories::{SeedReporter, seeds},
         random::Rng,
         workspaces::{GRACE, code, join, join_offering, leave, placed, repeat, shared},
@@ -106,6 +107,21 @@ fn a_workspace_moves_only_with_the_work_of_all_completed_steps() {
         assert_eq!((placed(&cluster, 1, 1), code(&cluster, 1)), expected, "{first:?} {second:?}");
         assert_eq!(cluster.state.workspaces_of(run_id(1))[0].0.id != folder, moves);
         assert!(wanted(&cluster).len() <= 2);
+    }
+}
+
+#[test]
+fn a_workspace_leaves_a_lost_worker_although_its_attempt_has_got_more_time() {
+    for time_left in [Duration::from_secs(1), Duration::from_hours(1)] {
+        let (mut cluster, task) = (started(), step_task(1, 0));
+        put(&mut cluster, task, Base, None);
+        let token = cluster.token(task);
+        cluster.ok(Command::ExtendAttempt { task, token, time_left });
+        lose_session(&mut cluster, ANN);
+        cluster.pass(Duration::from_secs(5));
+        assert_eq!(cluster.token(task), token);
+        cluster.pass(GRACE);
+        assert_eq!(placed(&cluster, 1, 0).map(|(worker, _)| worker), Some(BOB), "{time_left:?}");
     }
 }
 
