@@ -59,7 +59,8 @@ impl Repos {
     /// # Errors
     /// Returns an [`Error`] if the call fails.
     pub async fn set(&self, name: &str, settings: &RepoSettings) -> Result<RepoView, Error> {
-        self.client.call(Call::mutation(Method::PATCH, paths::fill(paths::REPO, name)).json(settings)?).await
+        let call = Call::mutation(Method::PATCH, paths::fill(paths::REPO, name)).json(settings)?;
+        self.client.call(call.server_wait(HOST_WAIT)).await
     }
 
     /// Checks the token, and creates and tests the hook again.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::support::with_timeout;
 use futures::StreamExt;
-use orc_client::{Client, Error, TransportError};
+use orc_client::{Client, Error, TransportError, wire::RepoSettings};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -68,4 +68,15 @@ async fn a_plain_request_without_an_answer_ends_with_an_http_timeout() {
     assert_http_timeout(&builder.build().expect("an address").metrics().await);
     listener.set_nonblocking(true).expect("a socket");
     assert!(listener.incoming().map_while(Result::ok).count() <= 1, "no second request is sent");
+}
+
+#[tokio::test]
+async fn a_change_of_a_repository_waits_for_a_slow_tracker() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let builder = Client::builder().nodes([listener.local_addr().expect("bound").to_string()]);
+    let limit = Duration::from_millis(100);
+    let client = builder.plain_http().timeout(limit).attempt_timeout(limit).build().expect("an address");
+    let (repos, settings) = (client.repos(), RepoSettings::default());
+    let end = tokio::time::timeout(limit * 5, repos.set("acme/shop", &settings)).await;
+    assert!(end.is_err(), "the call has given up: {end:?}");
 }
