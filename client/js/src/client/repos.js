@@ -209,7 +209,7 @@ export class Repos {
    * @returns {Promise<Repository>}
    */
   async set(name, { signal, idempotencyKey, ...body }) {
-    return this.#transport.call('PATCH', path`/repos/${name}`, { signal, idempotencyKey, body });
+    return this.#askHost('PATCH', path`/repos/${name}`, { signal, idempotencyKey, body });
   }
 
   /**

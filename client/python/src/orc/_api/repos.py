@@ -51,7 +51,8 @@ class Repos(Api[Mode]):
     @operation
     async def set(self, name: str, settings: Mapping[str, Any]) -> RepoView:
         """Changes the given settings, and keeps the others."""
-        return RepoView.parse(await self._connection.call(Call("PATCH", path("/repos/{}", name), settings)))
+        call = Call("PATCH", path("/repos/{}", name), settings, wait=HOST_WAIT)
+        return RepoView.parse(await self._connection.call(call))
 
     @operation
     async def run(
