@@ -188,6 +188,7 @@ impl Flow {
     pub(super) fn check_last_call(&mut self) {
         self.check_open_call();
         self.engine.host.trace(self.restart, &self.keys.prefix, None);
+        self.engine.replay.lock().check_signals(|signals| signals.end_branch(&self.keys.prefix));
     }
 
     /// A replay would not drop the call at the same moment, and could take another path.
@@ -216,6 +217,9 @@ impl Flow {
     pub(super) async fn recorded_or_cancelled(&self, call: &NewEntry) -> Option<JournalEntry> {
         if let Some(last) = self.recorded(&call.key, &call.kind, &call.digest).await {
             return Some(last);
+        }
+        if call.state == EntryState::Waiting {
+            self.engine.replay.lock().check_signals(|signals| signals.begin_wait(&self.keys.prefix, call));
         }
         self.await_turn().await;
         let reason = self.engine.replay.lock().stopping.clone().filter(|_| !self.has_seen_cancel)?;
@@ -321,9 +325,7 @@ impl Flow {
 
 fn hold(engine: &Engine, exit: Exit) -> impl Drop {
     let mut replay = engine.replay.lock();
-    if matches!(replay.halt, None | Some(Exit::Stopped)) {
-        replay.halt = Some(exit);
-    }
+    replay.halt_with(exit);
     replay.held_count += 1;
     OnDrop(|| engine.replay.lock().held_count -= 1)
 }

@@ -191,6 +191,7 @@ impl Fork<'_> {
         parent.recorded(&key, &EntryKind::from("all"), "").await;
         let mut running =
             Running::new(parent, &key, &keys, branches.into_iter().enumerate().collect(), limit);
+        running.announce(false);
         poll_fn(|context| running.poll_until(context, |running| running.active.is_empty())).await;
         let mut ended = running.into_ended();
         ended.sort_by_key(|branch| branch.position);
@@ -217,6 +218,7 @@ impl Fork<'_> {
             recorded = Some(entry);
         }
         let mut running = Running::new(parent, &key, &[], branches, usize::MAX);
+        running.announce(recorded.is_none());
         poll_fn(|context| running.poll_until(context, |running| !running.ended.is_empty())).await;
         let winner =
             running.into_ended().into_iter().min_by_key(|branch| (branch.last_result, branch.position));
@@ -304,6 +306,17 @@ impl<'a, 'p> Running<'a, 'p> {
         }
     }
 
+    fn announce(&self, is_racing: bool) {
+        let signals = &mut self.parent.engine.replay.lock().signals;
+        for (position, _) in self.unstarted.as_slice() {
+            signals.expect_branch(format!("{}/{}/", self.fork, self.segment(*position)), is_racing);
+        }
+    }
+
+    fn segment(&self, position: usize) -> String {
+        self.keys.get(position).map_or_else(|| position.to_string(), |key| bracket(key))
+    }
+
     fn poll_until(&mut self, context: &Context<'_>, is_done: fn(&Self) -> bool) -> Poll<()> {
         self.woken.fork.register(context.waker());
         let woken = std::mem::take(&mut *self.woken.positions.lock());
@@ -311,7 +324,7 @@ impl<'a, 'p> Running<'a, 'p> {
         while self.active.len() < self.limit
             && let Some((position, branch)) = self.unstarted.next()
         {
-            let segment = self.keys.get(position).map_or_else(|| position.to_string(), |key| bracket(key));
+            let segment = self.segment(position);
             let waker = Waker::from(Arc::new(BranchWaker(position, self.woken.clone())));
             self.active.insert(position, (waker, branch(self.parent.branch(self.fork, &segment))));
             self.poll_branch(position);

@@ -39,6 +39,7 @@ mod fork;
 mod keys;
 mod replay;
 mod retry;
+mod signals;
 mod spend;
 mod step;
 pub mod testing;

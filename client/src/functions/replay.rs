@@ -5,6 +5,7 @@ use std::task::Waker;
 
 use super::engine::Exit;
 use super::retry::EarlierWork;
+use super::signals::Signals;
 use super::spend;
 use crate::wire::journal::{EntryKind, EntryState, JournalEntry, JournalPage, NewEntry, WRITTEN_MAX};
 use crate::wire::{Raw, Timestamp, raw};
@@ -35,6 +36,7 @@ pub(super) struct Replay {
     pub(super) extra_branch_count: usize,
     /// The branches that will not continue in this execution.
     pub(super) held_count: usize,
+    pub(super) signals: Signals,
     /// The last entry of each key, until its call takes it.
     entries: HashMap<String, JournalEntry>,
     /// The keys and numbers of the `waiting` entries that no race has dropped.
@@ -79,6 +81,7 @@ impl Replay {
             (EntryKind::Restart, EntryState::Completed) => return self.begin_anew(entry),
             (EntryKind::Race, EntryState::Completed) => {
                 for wait in self.lost_waits(&entry.key, entry.value.as_ref()) {
+                    self.signals.forget(&wait.0);
                     self.waits.remove(&wait);
                 }
             }
@@ -86,6 +89,7 @@ impl Replay {
             _ => self.spend_total = self.spend_total.max(spend::total_in(&entry)),
         }
         self.earlier.add(&entry);
+        self.signals.add(&entry);
         if let Some(waiter) = self.remove_waiter(&entry.key) {
             waiter.waker.wake();
         }
@@ -93,7 +97,7 @@ impl Replay {
     }
 
     fn begin_anew(&mut self, restart: JournalEntry) {
-        (self.entries, self.waits, self.earlier, self.entry_count) = Default::default();
+        (self.entries, self.waits, self.earlier, self.signals, self.entry_count) = Default::default();
         let input = restart.value.unwrap_or_default();
         self.restart = Some((restart.number, input));
     }
@@ -108,11 +112,26 @@ impl Replay {
 
     /// The entry with which a call begins, unless the call counts as unrecorded.
     pub(super) fn take_recorded(&mut self, key: &str) -> Option<JournalEntry> {
+        self.signals.reach(key);
         self.take(key).filter(|entry| !self.earlier.repeats(entry))
     }
 
     pub(super) fn take(&mut self, key: &str) -> Option<JournalEntry> {
         self.entries.remove(key)
+    }
+
+    /// Halts the execution if `find` reports a lost signal. A function that cleans up may leave signals behind.
+    pub(super) fn check_signals(&mut self, find: impl FnOnce(&mut Signals) -> Option<Exit>) {
+        if let Some(exit) = find(&mut self.signals).filter(|_| self.stopping.is_none()) {
+            self.halt_with(exit);
+        }
+    }
+
+    /// Keeps the first reason that is more than a stop.
+    pub(super) fn halt_with(&mut self, exit: Exit) {
+        if matches!(self.halt, None | Some(Exit::Stopped)) {
+            self.halt = Some(exit);
+        }
     }
 
     pub(super) fn add_waiter(&mut self, key: &str, waiter: Waiter) {

@@ -4,6 +4,7 @@ mod assumptions;
 mod examples;
 mod interruptions;
 mod members;
+mod moved_signals;
 
 use std::sync::Arc;
 use std::time::Duration;
