@@ -1951,7 +1951,7 @@ var Repos = class {
    * @returns {Promise<Repository>}
    */
   async set(name, { signal, idempotencyKey, ...body }) {
-    return this.#transport.call("PATCH", path`/repos/${name}`, { signal, idempotencyKey, body });
+    return this.#askHost("PATCH", path`/repos/${name}`, { signal, idempotencyKey, body });
   }
   /**
    * Runs the files that a push would start, or one file. Inputs that do not fit it are refused.
@@ -2754,6 +2754,7 @@ var StepError = class extends TaskError {
 };
 
 // src/functions/branch.js
+var WAITS = /* @__PURE__ */ new Set(["sleep", "signal", "call", "ask"]);
 var Branch = class {
   static {
     __name(this, "Branch");
@@ -2820,6 +2821,8 @@ var Branch = class {
     const [open] = this.#open.keys();
     if (open)
       this.refuse(`the code returned before ${open} had ended: await each call, or use \`flow.race\``);
+    const moved2 = !this.isStopped && this.execution.signals.endBranch(this.prefix);
+    if (moved2) this.execution.end(moved2);
     if (this.isStopped) return never();
     this.#hasEnded = true;
     this.#update();
@@ -2855,11 +2858,12 @@ var Branch = class {
     const key = this.#keyOf(call);
     const entry = this.execution.journal.last(key);
     const { kind, digest } = call;
-    const isKeyed = call.key !== void 0;
-    if (!this.isStopped) this.execution.host.observe?.({ prefix: this.prefix, key, kind, digest, isKeyed });
+    const isKeyed2 = call.key !== void 0;
+    if (!this.isStopped) this.execution.host.observe?.({ prefix: this.prefix, key, kind, digest, isKeyed: isKeyed2 });
     this.#check(key, call, entry);
     if (this.isStopped) return never();
-    this.#open.set(key, isKeyed);
+    if (kind === "signal") this.execution.signals.reach(key);
+    this.#open.set(key, isKeyed2);
     this.#update();
     try {
       return await act(key, entry);
@@ -2993,8 +2997,10 @@ var Branch = class {
    * @param {(write: Writer, key: string) => Promise<JournalEntry>} begin
    */
   async #begin(key, call, begin) {
-    const { host, journal } = this.execution;
-    if (host.isDry) return never();
+    const { host, journal, signals } = this.execution;
+    const moved2 = WAITS.has(call.kind) && signals.beginWait(this.prefix, { key, kind: call.kind });
+    if (moved2) this.execution.end(moved2);
+    if (moved2 || host.isDry) return never();
     const write = this.#writer(key, call, journal.seen);
     if (call.kind === "step") await this.beforeWork();
     if (journal.stopping === void 0 || this.hasThrown || call.ignoresStop) return begin(write, key);
@@ -3127,6 +3133,7 @@ function runAll(parent, { name, key, codes }, concurrency) {
   return parent.open({ name, key, kind: "fork" }, async (fork) => {
     const { hasThrown } = parent;
     const results = new Array(codes.length);
+    parent.execution.signals.expectBranches(fork, codes.length, false);
     let next = 0;
     const runLane = /* @__PURE__ */ __name(async () => {
       while (next < codes.length) {
@@ -3157,7 +3164,8 @@ function runRace(parent, { name, key, codes }) {
 }
 __name(runRace, "runRace");
 async function decide(parent, key, codes) {
-  const { journal } = parent.execution;
+  const { journal, signals } = parent.execution;
+  signals.expectBranches(key, codes.length, true);
   const begunAfter = journal.seen;
   const branches = codes.map((_, position2) => branchOf(parent, key, position2, parent.hasThrown));
   const ended = [];
@@ -3547,6 +3555,9 @@ var Journal = class {
   last(key) {
     return this.#lastByKey.get(key);
   }
+  lastEntries() {
+    return this.#lastByKey.values();
+  }
   /**
    * The entry that ends a wait. It arrives with the answer to a later write or poll.
    * @param {string} key
@@ -3564,12 +3575,18 @@ var Journal = class {
    * @param {string} prefix
    */
   waitsBelow(prefix) {
-    const isDropped = /* @__PURE__ */ __name((key) => levelsOf(key).some(({ prefix: prefix2, segment: segment2, position }) => {
-      const fork = this.last(prefix2 + segment2);
-      return fork?.kind === "race" && fork.state === "completed" && (fork.value ?? 0) !== position;
-    }), "isDropped");
     const entries = this.#waitsByBranch.get(prefix) ?? [];
-    return entries.filter(({ key }) => !isDropped(key)).map(({ number }) => number);
+    return entries.filter(({ key }) => !this.isLost(key)).map(({ number }) => number);
+  }
+  /**
+   * Whether a wait is below a loser of a recorded race.
+   * @param {string} key
+   */
+  isLost(key) {
+    return levelsOf(key).some(({ prefix, segment: segment2, position }) => {
+      const fork = this.last(prefix + segment2);
+      return fork?.kind === "race" && fork.state === "completed" && (fork.value ?? 0) !== position;
+    });
   }
   /**
    * Returns the last entry of the key after the write, which the cluster may have replaced or already ended.
@@ -3728,6 +3745,101 @@ var Meter = class {
   }
 };
 
+// src/functions/signals.js
+var Signals = class {
+  static {
+    __name(this, "Signals");
+  }
+  #journal;
+  /** The keys of the unreached waits for each signal. @type {Map<string, Set<string>>} */
+  #unreached = /* @__PURE__ */ new Map();
+  /** The key of the last new wait for each signal that has unreached waits. @type {Map<string, string>} */
+  #newWaits = /* @__PURE__ */ new Map();
+  /** Whether each branch that may still reach its waits is in a race, by its prefix. @type {Map<string, boolean>} */
+  #branches = /* @__PURE__ */ new Map();
+  /** @param {Journal} journal As it is before the first call. */
+  constructor(journal) {
+    this.#journal = journal;
+    const entries = [...journal.lastEntries()];
+    const hasKeyedFailure = entries.some(({ key, error }) => error && isKeyed(key));
+    for (const { key, kind } of entries) {
+      if (kind !== "signal" || journal.isLost(key) || hasKeyedFailure && isKeyed(key)) continue;
+      const name = nameOf(key);
+      this.#unreached.set(name, (this.#unreached.get(name) ?? /* @__PURE__ */ new Set()).add(key));
+    }
+  }
+  /** @param {string} key */
+  reach(key) {
+    this.#unreached.get(nameOf(key))?.delete(key);
+  }
+  /**
+   * Must be called before the first branch of a fork begins.
+   * @param {string} fork
+   * @param {number} count
+   * @param {boolean} isRacing
+   */
+  expectBranches(fork, count, isRacing) {
+    for (let position = 0; position < count; position++)
+      this.#branches.set(prefixOf(fork, position), isRacing);
+  }
+  /**
+   * Must be called before a new wait of any kind is written.
+   * @param {string} prefix
+   * @param {Pick<JournalEntry, 'key' | 'kind'>} wait
+   */
+  beginWait(prefix, { key, kind }) {
+    const name = nameOf(key);
+    for (const old of kind === "signal" ? this.#atRisk(name) : []) {
+      if (!this.#mayBeReached(old, key)) return moved(old, key);
+      this.#newWaits.set(name, key);
+    }
+    return this.#branches.get(prefix) && !key.endsWith("]") ? this.endBranch(prefix) : void 0;
+  }
+  /** @param {string} prefix */
+  endBranch(prefix) {
+    this.#branches.delete(prefix);
+    for (const [name, key] of this.#newWaits)
+      for (const old of this.#atRisk(name, prefix)) if (!isKeyed(old)) return moved(old, key);
+    return void 0;
+  }
+  /**
+   * The unreached waits that have taken a signal or still can. A function that cleans up may leave signals behind.
+   * @param {string} name
+   */
+  *#atRisk(name, prefix = "") {
+    const journal = this.#journal;
+    if (journal.stopping !== void 0) return;
+    for (const key of this.#unreached.get(name) ?? []) {
+      const state = key.startsWith(prefix) && journal.last(key)?.state;
+      if ((state === "waiting" || state === "completed") && !journal.isLost(key)) yield key;
+    }
+  }
+  /**
+   * @param {string} old
+   * @param {string} key
+   */
+  #mayBeReached(old, key) {
+    const [ones, others] = [old.split("/"), key.split("/")];
+    const index = ones.findIndex((segment2, at) => segment2 !== others[at]);
+    if (index % 2 === 1) return this.#branches.has(`${ones.slice(0, index + 1).join("/")}/`);
+    return isKeyed(ones[index]) && isKeyed(others[index]);
+  }
+};
+function nameOf(key) {
+  return key.slice(key.lastIndexOf("/") + 1).split(/[#[]/, 1)[0];
+}
+__name(nameOf, "nameOf");
+function isKeyed(path2) {
+  return path2.includes("]");
+}
+__name(isKeyed, "isKeyed");
+function moved(old, key) {
+  const reason = `is no longer reached, so the new wait ${key} would miss its signal`;
+  const message = `${old} ${reason}: deploy code that keeps the old wait, and resume the run`;
+  return { type: "diverged", key: old, message };
+}
+__name(moved, "moved");
+
 // src/functions/execution.js
 var WATCH_DELAY = 20;
 var WATCH_WAIT = 2e4;
@@ -3779,6 +3891,7 @@ var Execution = class {
     this.host = host;
     this.journal = journal;
     this.meter = meter;
+    this.signals = new Signals(journal);
   }
   /** @param {FunctionBody} body */
   async run(body) {
@@ -4138,9 +4251,9 @@ var Determinism = class {
     const keys = /* @__PURE__ */ new Set();
     const counts = /* @__PURE__ */ new Map();
     const observe = /* @__PURE__ */ __name((call) => {
-      const { prefix, key, isKeyed } = call;
+      const { prefix, key, isKeyed: isKeyed2 } = call;
       keys.add(key);
-      if (!isKeyed) {
+      if (!isKeyed2) {
         const count = counts.get(prefix) ?? 0;
         counts.set(prefix, count + 1);
         this.#compare(`${prefix}${count}`, call);

@@ -8,6 +8,8 @@ import { exceeds, finalError, misuse, StepError } from './values.js';
 /** @import { EntryKind, JournalEntry, NewEntry } from './entries.js' */
 /** @import { Execution } from './execution.js' */
 
+const WAITS = new Set(['sleep', 'signal', 'call', 'ask']);
+
 /**
  * @typedef {object} Call
  * @property {string} name
@@ -86,6 +88,8 @@ export class Branch {
     const [open] = this.#open.keys();
     if (open)
       this.refuse(`the code returned before ${open} had ended: await each call, or use \`flow.race\``);
+    const moved = !this.isStopped && this.execution.signals.endBranch(this.prefix);
+    if (moved) this.execution.end(moved);
     if (this.isStopped) return never();
     this.#hasEnded = true;
     this.#update();
@@ -129,6 +133,7 @@ export class Branch {
     if (!this.isStopped) this.execution.host.observe?.({ prefix: this.prefix, key, kind, digest, isKeyed });
     this.#check(key, call, entry);
     if (this.isStopped) return never();
+    if (kind === 'signal') this.execution.signals.reach(key);
     this.#open.set(key, isKeyed);
     this.#update();
     try {
@@ -274,8 +279,10 @@ export class Branch {
    * @param {(write: Writer, key: string) => Promise<JournalEntry>} begin
    */
   async #begin(key, call, begin) {
-    const { host, journal } = this.execution;
-    if (host.isDry) return never();
+    const { host, journal, signals } = this.execution;
+    const moved = WAITS.has(call.kind) && signals.beginWait(this.prefix, { key, kind: call.kind });
+    if (moved) this.execution.end(moved);
+    if (moved || host.isDry) return never();
     const write = this.#writer(key, call, journal.seen);
     if (call.kind === 'step') await this.beforeWork();
     if (journal.stopping === undefined || this.hasThrown || call.ignoresStop) return begin(write, key);

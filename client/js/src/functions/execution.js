@@ -31,6 +31,7 @@ import { Branch } from './branch.js';
 import { Flow } from './flow.js';
 import { Journal } from './journal.js';
 import { Meter } from './meter.js';
+import { Signals } from './signals.js';
 
 /** @import { AssignedTask, TaskContext } from '../worker/attempt.js' */
 /** @import { JournalEntry, JournalPage, SyncRequest } from './entries.js' */
@@ -120,6 +121,7 @@ export class Execution {
     this.host = host;
     this.journal = journal;
     this.meter = meter;
+    this.signals = new Signals(journal);
   }
 
   /** @param {FunctionBody} body */

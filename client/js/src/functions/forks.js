@@ -19,6 +19,7 @@ export function runAll(parent, { name, key, codes }, concurrency) {
     const { hasThrown } = parent;
     /** @type {Result[]} */
     const results = new Array(codes.length);
+    parent.execution.signals.expectBranches(fork, codes.length, false);
     let next = 0;
     const runLane = async () => {
       while (next < codes.length) {
@@ -59,7 +60,8 @@ export function runRace(parent, { name, key, codes }) {
  * @param {Code[]} codes
  */
 async function decide(parent, key, codes) {
-  const { journal } = parent.execution;
+  const { journal, signals } = parent.execution;
+  signals.expectBranches(key, codes.length, true);
   const begunAfter = journal.seen;
   const branches = codes.map((_, position) => branchOf(parent, key, position, parent.hasThrown));
   /** @type {{ position: number, result: Result }[]} */

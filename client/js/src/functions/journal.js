@@ -65,6 +65,10 @@ export class Journal {
     return this.#lastByKey.get(key);
   }
 
+  lastEntries() {
+    return this.#lastByKey.values();
+  }
+
   /**
    * The entry that ends a wait. It arrives with the answer to a later write or poll.
    * @param {string} key
@@ -83,13 +87,19 @@ export class Journal {
    * @param {string} prefix
    */
   waitsBelow(prefix) {
-    const isDropped = (/** @type {string} */ key) =>
-      levelsOf(key).some(({ prefix, segment, position }) => {
-        const fork = this.last(prefix + segment);
-        return fork?.kind === 'race' && fork.state === 'completed' && (fork.value ?? 0) !== position;
-      });
     const entries = this.#waitsByBranch.get(prefix) ?? [];
-    return entries.filter(({ key }) => !isDropped(key)).map(({ number }) => number);
+    return entries.filter(({ key }) => !this.isLost(key)).map(({ number }) => number);
+  }
+
+  /**
+   * Whether a wait is below a loser of a recorded race.
+   * @param {string} key
+   */
+  isLost(key) {
+    return levelsOf(key).some(({ prefix, segment, position }) => {
+      const fork = this.last(prefix + segment);
+      return fork?.kind === 'race' && fork.state === 'completed' && (fork.value ?? 0) !== position;
+    });
   }
 
   /**

@@ -24,8 +24,6 @@ export type Result = {
     error: unknown;
 };
 export type Writer = (content: Omit<NewEntry, 'key' | 'kind' | 'begunAfter'>) => Promise<JournalEntry>;
-/** @import { EntryKind, JournalEntry, NewEntry } from './entries.js' */
-/** @import { Execution } from './execution.js' */
 /**
  * @typedef {object} Call
  * @property {string} name

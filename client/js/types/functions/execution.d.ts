@@ -1,6 +1,7 @@
 import { Branch } from './branch.js';
 import { Journal } from './journal.js';
 import { Meter } from './meter.js';
+import { Signals } from './signals.js';
 import type { AssignedTask, TaskContext } from '../worker/attempt.js';
 import type { JournalEntry, JournalPage, SyncRequest } from './entries.js';
 import type { FunctionBody } from './flow.js';
@@ -71,6 +72,7 @@ export declare class Execution {
     host: Host;
     journal: Journal;
     meter: Meter;
+    signals: Signals;
     /** @type {Set<Branch>} */
     busy: Set<Branch>;
     /** The `waiting` entries that branches await. @type {Set<JournalEntry>} */

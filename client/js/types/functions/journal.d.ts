@@ -36,6 +36,7 @@ export declare class Journal {
     load(): Promise<void>;
     /** @param {string} key */
     last(key: string): JournalEntry | undefined;
+    lastEntries(): MapIterator<JournalEntry>;
     /**
      * The entry that ends a wait. It arrives with the answer to a later write or poll.
      * @param {string} key
@@ -47,6 +48,11 @@ export declare class Journal {
      * @param {string} prefix
      */
     waitsBelow(prefix: string): number[];
+    /**
+     * Whether a wait is below a loser of a recorded race.
+     * @param {string} key
+     */
+    isLost(key: string): boolean;
     /**
      * Returns the last entry of the key after the write, which the cluster may have replaced or already ended.
      * @param {Write} write
