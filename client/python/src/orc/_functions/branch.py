@@ -22,6 +22,7 @@ Fields = Mapping[str, Any]
 
 DIVERGED = "JOURNAL_DIVERGED"
 MISUSED = "FLOW_MISUSED"
+WAITS = ("sleep", "signal", "call", "ask")
 # A replay never suspends by itself, so it lets heartbeats and other handlers pass after this many calls.
 CALLS_PER_TURN = 1000
 STOPPED_CALLS_MAX = 10_000
@@ -37,8 +38,8 @@ class MisuseError(TaskError):
 class DivergedError(SuspendedError):
     """Pauses the run, because the code does not fit the entry `key`."""
 
-    def __init__(self, key: str, reason: str) -> None:
-        super().__init__(DIVERGED, f"{key} {reason}: deploy code that fits, and resume the run", wait="resume")
+    def __init__(self, key: str, reason: str, remedy: str = "deploy code that fits") -> None:
+        super().__init__(DIVERGED, f"{key} {reason}: {remedy}, and resume the run", wait="resume")
         self.key = key
         self.reason = reason
 
@@ -119,6 +120,9 @@ class Branch:
             return
         if self.error is None and (misuse := self._misuse_at_return()):
             self.execution.fail(MisuseError(MISUSED, misuse, retryable=False))
+            return
+        if moved := self.execution.signals.end_branch(self.path):
+            self.execution.fail(moved)
             return
         self.has_ended = True
         self.execution.move_count += 1
@@ -210,6 +214,11 @@ class Branch:
         """Returns the result of a call, or raises its recorded error. Without an entry, `begin` has to write one."""
         journal = self.execution.journal
         entry = await self.find(key, kind, digest)
+        if kind == "signal":
+            self.execution.signals.reach(key)
+        if entry is None and kind in WAITS and (moved := self.execution.signals.begin_wait(self.path, key, kind)):
+            self.execution.fail(moved)
+            await self.halt()
         if entry is None or entry["state"] == "started":
             await self.wait_for_permission(key)
             head = {"key": key, "kind": kind, "digest": digest, "begunAfter": journal.read}

@@ -39,6 +39,7 @@ from .entries import WRITE_BYTES_MAX, WRITE_ENTRIES_MAX, Entry, StepError
 from .flow import Flow
 from .host import Host, Page
 from .journal import Journal
+from .signals import Signals
 from .spending import Meter
 
 Body = Callable[[Any, Flow], Awaitable[Any]]
@@ -104,6 +105,7 @@ class Execution:
     def __init__(self, host: Host, journal: Journal) -> None:
         self.host = host
         self.journal = journal
+        self.signals = Signals(journal)
         self.loop = asyncio.get_running_loop()
         self.active: set[Branch] = set()
         self.waits: dict[str, Branch] = {}

@@ -14,6 +14,7 @@ async def join(parent: Branch, key: str, codes: Sequence[Code], limit: int | Non
     """Runs all branches to their end, and at most `limit` at a time."""
     await parent.find(key, "fork")
     fork = _Fork(parent, key, codes)
+    parent.execution.signals.expect_branches((branch.path for branch in fork.branches), is_racing=False)
     # A replay has to reach the branches behind those that wait.
     first_count = len(codes) if limit is None or parent.execution.host.is_dry else min(limit, len(codes))
     unstarted, running_count = iter(range(first_count, len(codes))), len(codes)
@@ -56,6 +57,7 @@ async def race(parent: Branch, key: str, codes: Sequence[Code]) -> tuple[int, An
 
 async def _find_winner(fork: _Fork) -> int:
     contest = Race()
+    fork.parent.execution.signals.expect_branches((branch.path for branch in fork.branches), is_racing=True)
 
     def ended(_: Branch) -> None:
         contest.is_closing = True
