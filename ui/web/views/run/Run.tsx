@@ -42,28 +42,30 @@ export function Run({ id }: { id: string }) {
   const query = useLoad([id], (signal) => loadRun(id, signal), hasEnded ? {} : { everyMs: ACTIVE_EVERY_MS });
   const run = query.data?.run;
   useEffect(() => setEnded(Boolean(run?.endedAt)), [run?.endedAt]);
-  const { top, items = [] } = useAncestry(run?.parent && id) ?? {};
+  const { top, items = [], call } = useAncestry(run?.parent && id) ?? {};
   const title = run?.title ?? top?.title ?? run?.workflow ?? 'Run';
   return (
     <>
       <PageHeader
-        title={[...items.map(itemLabel), title].join(' · ')}
+        title={[...items.map(itemLabel), call ?? [], title].flat().join(' · ')}
         parent="runs"
         status={run?.status}
         details={<CopyId id={id} short />}
       >
         {query.data && <RunActions {...query.data} />}
       </PageHeader>
-      <Loaded query={query}>{(loaded) => <Body {...loaded} />}</Loaded>
+      <Loaded query={query}>{(loaded) => <Body {...loaded} isCall={call !== undefined} />}</Loaded>
     </>
   );
 }
 
-function Body({ run, steps, failed, explanation, approvals }: LoadedRun) {
+function Body({ run, steps, failed, explanation, approvals, isCall }: LoadedRun & { isCall: boolean }) {
+  // The graph of a run that is one function would show nothing of its work.
+  const opened = failed ?? (steps.length === 1 && steps[0]?.journal ? steps[0].id : undefined);
   useEffect(() => {
     // On a phone, the panel would push the list of steps off the screen.
-    if (failed && !param('step') && !isNarrow.value) setParams({ step: failed });
-  }, [failed]);
+    if (opened && !param('step') && !isNarrow.value) setParams({ step: opened });
+  }, [opened]);
   const tabs = useTabs(run);
   const content: Record<string, ComponentChildren> = {
     steps: <StepsTab run={run} steps={steps} failed={failed} />,
@@ -78,17 +80,17 @@ function Body({ run, steps, failed, explanation, approvals }: LoadedRun) {
     events: <EventsTab id={run.id} />,
     data: <DataTab run={run} />,
     definition: <DefinitionTab run={run} />,
-    children: <ChildrenTab id={run.id} />,
+    children: <ChildrenTab run={run} />,
   };
   const work = useWork(run);
   // The explanation is vaguer than the work's reason, and it disappears during each look at the host.
   const isExplained = showsReason(run, work) && explanation && awaitsOnlyHost(explanation);
-  const hrefOf = (step: string) => linkHere({ tab: '', step, items: '' });
+  const hrefOf = (step: string) => linkHere({ tab: '', step, items: '', entry: '', from: '' });
   return (
     <>
       {work && <IssueFacts run={run} work={work} />}
       {run.git && <ChangeFacts git={run.git} title={run.title} />}
-      <RunFacts run={run} />
+      <RunFacts run={run} isCall={isCall} />
       {failed && run.failedStep ? (
         <FailureBanner run={run} step={run.failedStep} href={hrefOf(failed)} hints={explanation?.unblock} />
       ) : (

@@ -16,7 +16,7 @@ import type { Report } from './steps';
 const REPEATS_MAX = 10;
 const ORIGINS: Record<string, string> = { retry: 'Retry of', rerun: 'Rerun of' };
 
-export function RunFacts({ run }: { run: Report }) {
+export function RunFacts({ run, isCall }: { run: Report; isCall: boolean }) {
   const { origin, parent, handlers = [] } = run;
   const { workflow } = scopeOf(run);
   const query = { origin: run.id, workflow, sort: 'createdAt', limit: REPEATS_MAX } as const;
@@ -41,7 +41,7 @@ export function RunFacts({ run }: { run: Report }) {
     'Stored signals': run.signals || undefined,
     Labels: Object.keys(labels).length > 0 && <Labels labels={labels} />,
     Parent: parent && <RunLink id={parent.runId} step={parent.step} />,
-    'Started for': parent && roleOf(parent),
+    'Started for': parent && roleOf(parent, isCall),
     [ORIGINS[origin?.how ?? ''] ?? 'Started by']: origin && <RunLink id={origin.runId} />,
     'Repeated as': repeats.length > 0 && (
       <span class="row">
@@ -72,9 +72,10 @@ export function RunFacts({ run }: { run: Report }) {
   );
 }
 
-/** What a child run does for its parent: `evaluate[7]`, `On failure`, `Compensate deploy`. */
-export function roleOf(child: { handler?: string; step?: string; index?: number }): string {
+/** What a child run does for its parent: `evaluate[7]`, `On failure`, `Compensate deploy`, `Call 3 of main`. */
+export function roleOf(child: { handler?: string; step?: string; index?: number }, isCall = false): string {
   const { handler, step, index } = child;
+  if (isCall) return `Call ${(index ?? 0) + 1} of ${step}`;
   const path = index === undefined ? step : `${step}[${index}]`;
   return [handler && words(handler), path].filter(Boolean).join(' ');
 }

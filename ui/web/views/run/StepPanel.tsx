@@ -1,9 +1,10 @@
 // Everything about one step: its error, summary, attempts, items, log, input and output.
 
 import { useRef } from 'preact/hooks';
-import { useQuery } from '../../api/query';
+import { useLoad, useQuery } from '../../api/query';
 import { may } from '../../api/session';
 import type { Api } from '../../api/types';
+import { deferred } from '../../app/deferred';
 import { linkHere } from '../../app/location';
 import { capitalized, dollars, duration, words } from '../../format/text';
 import { Json } from '../../kit/Code';
@@ -29,6 +30,8 @@ import { Summary } from './Summary';
 import { spansOf, timeIn } from './spans';
 import { hasFailed, outermost, type Report, type Step } from './steps';
 
+const loadJournal = deferred(() => import('../journal/Journal'));
+
 interface Props {
   run: Report;
   steps: Step[];
@@ -52,7 +55,7 @@ export function StepPanel({ run, steps, rows, isLoading, path, failed }: PanelPr
       title={row ? [...items, row].map(({ title }) => title).join(' › ') : path}
       status={row?.status}
       actions={row && <StepActions run={run} steps={steps} row={row} />}
-      close={linkHere({ step: '' })}
+      close={linkHere({ step: '', entry: '', from: '' })}
       closeLabel="Close the step"
       testId="step-panel"
       class="run-panel"
@@ -112,6 +115,9 @@ function StepBody({ owner: run, step, item, isInBanner }: Row & { step: Step; is
       {!isInBanner && (failures ?? <Obstacle step={step} />)}
       <Summary row={{ step, item }} />
       {step.items && <Items run={run} step={step} counts={step.items} />}
+      {step.journal && (
+        <DeferredJournal key={step.journal.taskId} run={run} step={step} source={step.journal} />
+      )}
       {log && <LogViewer source={{ ...log, isOneTask }} attempt={(isOneTask && step.attempts) || 1} />}
       <Facts
         inline
@@ -129,6 +135,11 @@ function StepBody({ owner: run, step, item, isInBanner }: Row & { step: Step; is
       <Value name="Output" value={step.output} />
     </>
   );
+}
+
+function DeferredJournal(props: { run: Report; step: Step; source: Api<'JournalRef'> }) {
+  const code = useLoad([], loadJournal, { everyMs: Infinity });
+  return <Loaded query={code}>{({ Journal }) => <Journal {...props} />}</Loaded>;
 }
 
 /** The log of a reused step belongs to the earlier run, and only its task leads there. */
@@ -178,7 +189,7 @@ function factsOf(step: Step, report: Api<'StepReport'> | undefined) {
     Action: report?.action,
     Started: spans[0] && <Time at={spans[0].from} />,
     'Queue wait': spans[0]?.kind === 'queue' && duration(timeIn(spans, 'queue')),
-    [step.type === 'task' && !awaitsHost(step) ? 'Run time' : 'Duration']:
+    [step.type === 'task' && !awaitsHost(step) && !step.journal ? 'Run time' : 'Duration']:
       spans.some(({ kind }) => kind === 'work') && duration(timeIn(spans, 'work')),
     Worker: worker && (may('read') ? <WorkerLink id={worker} /> : worker),
     Condition: typeof decision === 'boolean' && String(decision),

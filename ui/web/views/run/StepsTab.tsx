@@ -95,5 +95,5 @@ function RunGraph({ run, steps }: Props) {
 }
 
 function hrefOf(step: string): string {
-  return linkHere({ step, items: '', itemStatus: '' });
+  return linkHere({ step, items: '', itemStatus: '', entry: '', from: '' });
 }

@@ -4,7 +4,7 @@ import { api } from '../../api/client';
 import { useLoad } from '../../api/query';
 import type { Api } from '../../api/types';
 import { readRun } from './rows';
-import type { Report } from './steps';
+import { isCall, type Report } from './steps';
 
 const PAGE_SIZE = 500;
 
@@ -12,6 +12,8 @@ interface Ancestry {
   top: Report;
   /** Outermost first. */
   items: Api<'ItemView'>[];
+  /** The name of the step that the run executes, if a function has called it. */
+  call?: string;
 }
 
 export function useAncestry(id: string | undefined): Ancestry | undefined {
@@ -24,7 +26,8 @@ async function ancestryOf(run: Report, signal: AbortSignal): Promise<Ancestry> {
   const above = run.parent && (await readRun(run.parent.runId, signal));
   if (!run.parent || !above) return { top: run, items: [] };
   const { runId: id, step, index } = run.parent;
-  const outer = await ancestryOf(above, signal);
+  const outer = { ...(await ancestryOf(above, signal)), call: undefined };
+  if (isCall(above, run.parent)) return { ...outer, call: run.steps[0]?.name };
   // The rounds of a block have an index too.
   if (index === undefined || !step || !above.steps.find((other) => other.id === step)?.items) return outer;
   let cursor: string | undefined;

@@ -4,7 +4,7 @@ import { api } from '../../api/client';
 import { objectOf } from '../../api/json';
 import type { Api } from '../../api/types';
 import { isPublicReader } from '../runs/permissions';
-import { failedPath } from './rows';
+import { failedPath, readRun } from './rows';
 import { hasFailed, onlyGroups, type Report, type Step, stepsOf } from './steps';
 
 /** A `foreach` can wait for thousands of approvals. The next ones appear as these are decided. */
@@ -101,6 +101,7 @@ function approvalOf(run: Report, step: Step): Api<'ApprovalView'> | undefined {
 /** The runs of a step that may contain approvals. The steps of blocks are already in the report. */
 async function waitingChildren(run: Report, step: Step, signal: AbortSignal): Promise<string[]> {
   if (step.type === 'workflow' && step.childRunId) return [step.childRunId];
+  if (step.journal) return awaitedCalls(run, step, signal);
   if (!step.items?.running) return [];
   const { items } = await api.get('/runs/{id}/steps/{step}/items', {
     path: { id: run.id, step: step.id },
@@ -108,4 +109,12 @@ async function waitingChildren(run: Report, step: Step, signal: AbortSignal): Pr
     signal,
   });
   return items.flatMap(({ runId }) => runId ?? []);
+}
+
+/** A parked function lists its first calls among the names of signals, which may look like the id of any run. */
+async function awaitedCalls(run: Report, step: Step, signal: AbortSignal): Promise<string[]> {
+  const ids = step.waitingFor?.on?.filter((name) => /^run_[0-9A-Z]{26}$/.test(name)) ?? [];
+  const named = await Promise.all(ids.map((id) => readRun(id, signal)));
+  const callers = [step.childRunId, step.details.runId, run.id];
+  return named.flatMap((child) => (child?.parent && callers.includes(child.parent.runId) ? child.id : []));
 }

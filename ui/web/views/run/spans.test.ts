@@ -49,6 +49,12 @@ test.each([
     { details: { round: { number: 2 } }, status: 'waiting', attempts: 0 },
     'waiting 0-100',
   ],
+  ['is a function, whose waits are no queue time', { journal: {}, runningSince: at(80) }, 'running 0-100'],
+  [
+    'is a function that waits in its second attempt',
+    { journal: {}, status: 'waiting', history: [ended(5, 10, 'HANDLER_ERROR')] },
+    'failed 0-10, waiting 10-100',
+  ],
   ['started after the time of the browser', { runningSince: at(120) }, 'queue 0-120, running 120-120'],
 ])('the spans of a step that %s', (_, fields, expected) => {
   const spans = spansOf({ type: 'task', attempts: 1, details: {}, startedAt: at(0), ...fields }, 100);

@@ -27,10 +27,11 @@ export function spansOf(step: Step, now: number): Span[] {
   const repeats = Boolean(step.details.round);
   for (const { number, startedAt, endedAt, status } of attempts) {
     if (repeats && spans.length === 0) addUntil(startedAt, 'work', 'completed');
-    else addUntil(startedAt, number === 1 ? 'queue' : 'back-off');
+    // The start of a function's attempt is that of its last replay, which may follow days of work and waits.
+    else if (!step.journal || spans.length > 0) addUntil(startedAt, number === 1 ? 'queue' : 'back-off');
     addUntil(endedAt, 'work', status);
   }
-  if (step.status === 'waiting' && awaitsHost(step)) {
+  if (step.status === 'waiting' && (awaitsHost(step) || step.journal)) {
     addUntil(undefined, 'work', 'waiting');
   } else if (attempts.length === 0) {
     const isQueued = !repeats && step.type === 'task' && step.attempts === 0 && step.status !== 'completed';

@@ -13,12 +13,15 @@ export type Step = Api<'StepView'> & {
   runningSince?: string;
   /** Whether the result and the times are those of the run that this one repeats. */
   isReused: boolean;
+  /** Only a durable function that has recorded an entry has one. */
+  journal?: Api<'JournalRef'>;
 };
 
 export function stepsOf(run: Report): Step[] {
   const inner = run.pipeline?.innerSteps ?? [];
   const details = new Map(Object.entries(run.pipeline?.details ?? {}));
   const runningSince = new Map(Object.entries(run.runningSince ?? {}));
+  const journals = new Map(Object.entries(run.journals ?? {}));
   return run.steps
     .flatMap((step) => [step, ...inner.filter(({ id }) => id.startsWith(`${step.id}.`))])
     .map((step) => ({
@@ -27,7 +30,20 @@ export function stepsOf(run: Report): Step[] {
       details: details.get(step.id) ?? {},
       runningSince: runningSince.get(step.id),
       isReused: Boolean(step.endedAt && Date.parse(step.endedAt) < Date.parse(run.createdAt)),
+      journal: journals.get(step.id),
+      signal: step.signal ?? (journals.has(step.id) ? awaitedSignal(step) : undefined),
     }));
+}
+
+/** The reason of a parked function is that of its first wait. */
+function awaitedSignal({ waitingFor }: Api<'StepView'>): string | undefined {
+  return waitingFor?.reason === 'signal' ? waitingFor.on?.[0] : undefined;
+}
+
+/** Whether a child of `run` is a call of a function. Items and rounds have a step and an index too. */
+export function isCall(run: Report, role: { step?: string; index?: number }): boolean {
+  const step = stepsOf(run).find(({ id }) => id === role.step);
+  return role.index !== undefined && step?.journal !== undefined && !step.childRunId;
 }
 
 /** The top-level step that contains a path: `tests` for `tests.unit` and for `tests[2]`. */
