@@ -118,6 +118,8 @@ impl Turn<'_> {
         };
         let mut steering = Steering::new(&item, self.service.cluster.now());
         let label = item.ticket.label.as_ref().map(|label| &*label.name);
+        let is_dropped =
+            item.pulls.iter().any(|pull| pull.number == number && pull.is_closed && pull.merged_as.is_none());
         for mut heard in unheard.orders {
             let is_for_landing =
                 heard.order == Order::Advice || heard.order == Order::Merge && names_commit(&heard.comment);
@@ -129,6 +131,9 @@ impl Turn<'_> {
                 || item.live_run().is_none() && super::commands::starts_file(&heard.comment.body, files)
             {
                 continue;
+            } else if heard.order == Order::Advice && is_dropped {
+                // The comment may be older than the writer's decision to drop the change.
+                heard.doubt = Some("this pull request is closed, and only `/orc retry` begins a new one");
             }
             steering.obey(&heard, label, Vouch::None);
         }
