@@ -228,6 +228,7 @@ fn a_call_needs_no_second_slot() {
     cluster.write(1, vec![call("work"), call("work"), call("other")], &[]);
     cluster.park(3);
     cluster.complete(cluster.called_task(0), "5");
+    cluster.park(4);
     cluster.fail(cluster.called_task(1), "BROKEN");
     assert_eq!(cluster.entries(1)[2..], ["CALL_UNKNOWN", "5", "BROKEN"]);
     cluster.complete(step_task(1, 0), "1");

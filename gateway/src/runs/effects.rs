@@ -85,10 +85,8 @@ fn has_cleaned_up(run: &Run) -> bool {
 }
 
 fn refusal(step: &StepDef, top: &str) -> Refusal {
-    let detail = format!(
-        "a retry would repeat step `{}` in `{top}`, which has completed and has effects outside",
-        step.id
-    );
+    let detail =
+        format!("a retry would repeat step `{}` in `{top}`, whose work has had effects outside", step.id);
     Refusal::new(codes::INVALID_TRANSITION, detail)
         .hint(format!("to repeat it: `orc runs rerun RUN --from-step '{top}'`"))
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use orc_actors::plan::reuse::last_round;
-use orc_domain::{CHUNK_ITEMS, Definition, Run, RunId, StepDef, StepIx};
+use orc_domain::{CHUNK_ITEMS, Definition, Role, Run, RunId, StepDef, StepIx};
 use orc_workflow::definition::suggest::did_you_mean;
 
 use crate::{Gateway, http::problem::Refusal, render::implied_block};
@@ -32,6 +32,11 @@ impl Gateway {
                 (Some(index), Some(block)) if index < block.started => Ok(block.child(place, index)),
                 (Some(index), Some(_)) => {
                     Err(refuse(format!("`{id}` has not begun round {index}, counted from 0")))
+                }
+                (Some(index), None) if let Some(journal) = &run.steps[usize::from(place)].journal => {
+                    let is_named = |(_, role): &(RunId, Role)| *role == Role::Call { step: place, index };
+                    let call = journal.children(place).find(is_named).map(|(child, _)| child);
+                    call.ok_or_else(|| refuse(format!("`{id}` has not made call {index} in this run")))
                 }
                 (Some(index), None) => self.item_run(&run, place, index).await?.ok_or_else(|| {
                     refuse(format!("`{id}` has no item {index}, or that has not begun"))

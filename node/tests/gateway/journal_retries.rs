@@ -143,11 +143,17 @@ async fn a_block_whose_journal_was_deleted_does_not_start_over() {
 async fn a_call_that_a_condition_ends_does_not_count_as_done() {
     let (node, worker) = node_and_worker("gated-call").await;
     let calls = json!({ "deploy": { "steps": [{ "condition": "1 == 2" }, { "action": "echo" }] } });
-    start_run(&node, &json!({ "name": "gated", "steps": [{ "action": "gated-call", "calls": calls }] }))
-        .await;
+    let run = start_run(
+        &node,
+        &json!({ "name": "gated", "steps": [{ "id": "main", "action": "gated-call", "calls": calls }] }),
+    )
+    .await;
     let attempt = Attempt::take(&node, &worker).await;
     attempt.write(wait("deploy#0", "call", "deploy"), &[]).await;
     assert_eq!(attempt.entry(2).await["error"]["code"], "CALL_SKIPPED");
+    node.read(&format!("/runs/{run}/logs?step=main[0]")).await.ok(200);
+    let journals = &node.read(&format!("/runs/{run}")).await.ok(200)["journals"];
+    assert_eq!(journals["main"], json!({ "taskId": attempt.task["taskId"], "length": 2 }));
 }
 
 #[tokio::test]

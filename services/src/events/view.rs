@@ -764,7 +764,7 @@ mod tests {
     #[test]
     fn every_event_type_has_a_row_in_the_reference() {
         let page = include_str!("../../../docs/reference/events.md");
-        let source = include_str!("view.rs");
+        let source = concat!(include_str!("view.rs"), include_str!("journal_view.rs"));
         let is_kind = |word: &&str| {
             let parts = word.split_once('.');
             parts.is_some_and(|(family, rest)| {

@@ -7,8 +7,8 @@ use std::{
 };
 
 use orc_domain::{
-    AwaitedEvent, Definition, DefinitionId, Event, Recorded, Role, Run, RunId, SchedulingEvent, StepIx, Text,
-    Unreadable, WorkflowEvent, WorkflowName,
+    AwaitedEvent, Definition, DefinitionId, Event, JournalEvent, Recorded, Role, Run, RunId, SchedulingEvent,
+    StepIx, Text, Unreadable, WorkflowEvent, WorkflowName,
 };
 use orc_workflow::pattern::{BadPattern, Pattern};
 use serde_json::Value;
@@ -295,7 +295,7 @@ fn has_unknown_chain(event: &Event) -> bool {
             | Event::Scheduling(SchedulingEvent::WindowMoved { .. } | SchedulingEvent::WorkspaceRemoved(_))
             | Event::Workflow(WorkflowEvent::StartsSkipped(_))
             | Event::Workflow(WorkflowEvent::Debounced(_) | WorkflowEvent::DebounceEnded { .. })
-    )
+    ) || matches!(event, Event::Journal(event) if matches!(**event, JournalEvent::Released(_)))
 }
 
 /// Finds the version of a workflow that was current at log index `rev`.

@@ -1,6 +1,6 @@
 //! Decides one write of a worker. An entry that cannot be accepted is stored as a failure, so that the others are kept.
 
-use alloc::{boxed::Box, collections::BTreeSet, format, string::String, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeSet, format, vec::Vec};
 
 use super::{cancel_call, withdraw_question};
 use crate::{
@@ -149,10 +149,10 @@ impl<'a> Writer<'a> {
     fn call(&mut self, step: StepContext<'_>, name: &Text, input: &Json) -> Result<Awaited, Failure> {
         let (StepContext { state, run, place, .. }, declared) = (step, &step.step().options.calls);
         let Some((_, block)) = declared.iter().find(|(known, _)| known == name) else {
-            let known = String::from_iter(declared.iter().map(|(known, _)| format!(" `{known}`")));
-            let known = if known.is_empty() { " nothing".into() } else { known };
+            let known = Vec::from_iter(declared.iter().map(|(known, _)| format!("`{known}`"))).join(", ");
+            let known = if known.is_empty() { "nothing".into() } else { known };
             let message = format!(
-                "the `calls` of the run's definition have{known}, but not `{name}`: add it, and start a new run"
+                "the `calls` of the run's definition have {known}, but not `{name}`: add it, and start a new run"
             );
             return Err(Failure::new("CALL_UNKNOWN", message));
         };

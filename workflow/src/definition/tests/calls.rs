@@ -20,7 +20,7 @@ fn each_call_is_a_block_that_has_no_settings_of_the_calling_step() {
     let text = workflow(FUNCTION);
     let definition = compiled(&text).definition;
     let calls = definition.steps[0].options.calls.iter().map(|(name, block)| {
-        let [step] = definition.block(Some(*block)) else { panic!("a call has one step") };
+        let [step] = definition.block(*block) else { panic!("a call has one step") };
         (&**name, task(step).0, step.labels.contains_key("gpu"))
     });
     assert_eq!(Vec::from_iter(calls), [("fix", "fix", false), ("test", "shell", false)]);
