@@ -90,7 +90,9 @@ export async function startCluster(t, { size = 1, settings = {}, env = {}, acces
   const cluster = new Cluster(t, access);
   // Ignore the free space of the machine that runs the tests.
   const disk = { "disk.low-percent": 0, "disk.low-bytes": 0, "disk.full-percent": 0 };
-  const flags = Object.entries({ ...disk, ...settings }).map(([name, value]) => `--set=${name}=${value}`);
+  // The doubles call git synchronously, so a busy test can stall between a new connection and its request.
+  const patience = { "limits.header-timeout": "60s" };
+  const flags = Object.entries({ ...disk, ...patience, ...settings }).map(([name, value]) => `--set=${name}=${value}`);
   if (access) flags.push("--access=on");
   if (!access || size > 1) flags.push(`--cluster-key=${(cluster.keyFile = await cluster.newKey())}`);
   for (let id = 1; id <= size; id++) await cluster.addNode(id, flags, env);

@@ -81,6 +81,8 @@ export async function serve(t, basePath, handle) {
     outgoing.writeHead(answer.status, { "content-type": "application/json", ...answer.headers });
     outgoing.end(Buffer.isBuffer(answer.body) ? answer.body : JSON.stringify(answer.body));
   });
+  // After a long call of git, Node would close an idle connection although its next request has arrived.
+  server.keepAliveTimeout = 0;
   double.url = `http://${HOST}:${await listen(server)}${basePath}`;
   t.after(() => server.close().closeAllConnections());
   return double;
