@@ -67,6 +67,24 @@ describe("the checks of a landing", { concurrency: true }, () => {
     await pull.merged();
   });
 
+  test("the default branch waives a check that has ended without a verdict", async (t) => {
+    const { host, run, github, pull } = await onGitHub(t, CI);
+    const { checks } = github.state;
+    const judge = (sha) => {
+      const own = { id: checks.length + 1, repository: host.repository.name, head_sha: sha, check_suite: { id: 1 } };
+      checks.push({ ...own, name: "DCO", status: "completed", conclusion: "action_required" });
+      run(sha, "ci.yml", "success");
+    };
+    const first = await pull.head();
+    judge(first);
+    await pull.approve(first);
+    await pull.shows(/`DCO` has ended without a verdict/);
+    host.push({ ".orc/land.yaml": ignoring("DCO") });
+    judge(await pull.head(first));
+    await pull.merged();
+    assert.deepEqual(host.pullComments(pull.number), []);
+  });
+
   test("a workflow must begin and end, and one for reviews or a disabled one is not awaited", async (t) => {
     const others = {
       ".github/workflows/mention.yml": workflow("Mention", "pull_request_review"),

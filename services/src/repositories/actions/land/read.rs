@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use futures::FutureExt;
 use orc_api::{abilities::REPO_ONTO, repo_actions::LAND};
 use orc_domain::{RunId, State};
-use orc_internal::git_host::{HostError, PullRequest, QueueRequest, Thread};
+use orc_internal::git_host::{HostError, PullRequest, QueueRequest, SentState, Thread};
 use orc_internal::json_text;
 use serde_json::Value;
 use tokio::time::sleep;
@@ -78,7 +78,7 @@ impl Landing<'_> {
         let (number, ignored) =
             ((sha == self.facts.head).then(|| self.number()), &self.facts.patterns.ignore);
         let checks = self.action.ci().checks(sha, number, ignored).await?;
-        if checks.red().next().is_none() {
+        if checks.statuses.iter().all(|status| status.state == SentState::Green) {
             return Ok(checks);
         }
         let all = self.ignored().await?;
