@@ -45,7 +45,7 @@ pub struct All<'a, T> {
     results: Results<T>,
 }
 
-/// Branches of which the first to end wins. Awaiting it returns the winner's result or error. The other branches are
+/// The first branch to end wins. Awaiting it returns the winner's result or error. The other branches are
 /// dropped: their waits end, their calls are cancelled, and the signals that they have taken return to the run.
 #[must_use = "the branches only run when they are awaited"]
 pub struct Race<'a, T>(All<'a, T>);

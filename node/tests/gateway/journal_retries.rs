@@ -91,12 +91,13 @@ async fn a_retried_child_workflow_takes_no_signal_twice() {
     second.write(wait("pay#1", "signal", "pay"), &[]).await;
     pay(&second, "2").await;
     assert_eq!([second.entry(2).await, second.entry(4).await].map(|entry| entry["value"].clone()), [1, 2]);
+    worker.finish(&second.task, json!(1)).await;
 }
 
 #[tokio::test]
 async fn a_retry_is_refused_only_if_it_would_repeat_a_call_with_effects() {
     let (node, worker) = node_and_worker("half-done").await;
-    let half = json!({ "steps": [{ "action": "echo", "effects": true }, { "action": "half-done" }] });
+    let half = json!({ "steps": [{ "action": "half-done", "effects": true }, { "action": "half-done" }] });
     let definition =
         json!({ "name": "half", "steps": [{ "action": "half-done", "calls": { "half": half } }] });
     for (later, status) in [
@@ -108,6 +109,7 @@ async fn a_retry_is_refused_only_if_it_would_repeat_a_call_with_effects() {
         let run = start_run(&node, &definition).await;
         let attempt = Attempt::take(&node, &worker).await;
         attempt.write(wait("fork#0/0/half#0", "call", "half"), &[]).await;
+        worker.complete(json!(1)).await;
         worker.fail().await;
         attempt.entry(2).await;
         attempt.write(later, &[]).await;
@@ -154,6 +156,7 @@ async fn a_call_that_a_condition_ends_does_not_count_as_done() {
     node.read(&format!("/runs/{run}/logs?step=main[0]")).await.ok(200);
     let journals = &node.read(&format!("/runs/{run}")).await.ok(200)["journals"];
     assert_eq!(journals["main"], json!({ "taskId": attempt.task["taskId"], "length": 2 }));
+    worker.finish(&attempt.task, json!(1)).await;
 }
 
 #[tokio::test]
@@ -167,6 +170,7 @@ async fn an_approval_in_a_call_binds_the_variables() {
     let run = start_run(&node, &json!({ "name": "bound", "vars": { "sum": 1 }, "steps": steps })).await;
     worker.take().await;
     node.post(&format!("/runs/{run}/vars"), r#"{"sum": 1000}"#).await.problem(409, "INVALID_TRANSITION");
+    node.post(&format!("/runs/{run}/terminate"), "{}").await.ok(200);
 }
 
 #[tokio::test]
@@ -179,4 +183,5 @@ async fn a_restart_returns_the_signal_of_a_dropped_wait() {
     attempt.write(done("restart#0", "restart", 0), &[1]).await;
     attempt.write(wait("add#0", "signal", "add"), &[]).await;
     assert_eq!(attempt.entry(5).await["value"], 7);
+    worker.finish(&attempt.task, json!(1)).await;
 }

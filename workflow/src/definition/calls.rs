@@ -1,6 +1,7 @@
 //! Reads `calls`: the steps that the function of a task may start as child runs.
 
 use orc_domain::{Rules, StepDef, StepKind, Text};
+use orc_internal::actions::is_of_user;
 
 use super::{
     error::code,
@@ -15,7 +16,7 @@ use crate::expression::CALL_INPUT;
 
 /// Whether a handler of the user's own worker executes the step. Any such handler may keep a journal.
 pub fn is_handler(step: &StepDef) -> bool {
-    step.action().is_some_and(|action| orc_internal::actions::is_of_user(action))
+    step.action().is_some_and(|action| is_of_user(action) && !matches!(&**action, "echo" | "http"))
 }
 
 /// Whether the step has the form that the libraries give to a function: `calls`, or a computed payload.

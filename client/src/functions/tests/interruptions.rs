@@ -49,7 +49,7 @@ enum Node {
         signal: u32,
         is_winner_first: bool,
     },
-    /// Two timers, of which the shorter must win even if both have ended during an outage.
+    /// Two timers. The shorter one must win even if both have ended during an outage.
     CloseRace,
 }
 

@@ -33,7 +33,7 @@ use alloc::{boxed::Box, format, vec, vec::Vec};
 use crate::{
     Awaited, EntryState, Event, Failure, FailureReport, JournalChange, JournalCommand, JournalEvent, Json,
     OpenWait, QuestionChange, QuestionStatus, Rejection, Run, RunId, RunStatus, State, StepIx, StepOutcome,
-    StepStatus, Stopping, TASK_PARKED, Task, TaskId, TaskJournal, Text,
+    StepStatus, Stopping, Task, TaskId, TaskJournal, Text,
     decide::{Decided, begin::StepContext, child, lost_work, run, task},
 };
 
@@ -59,7 +59,7 @@ pub(super) fn park(state: &State, task: &Task, seen: u32) -> Vec<Event> {
     let message = format!(
         "the worker has parked the task after entry {seen}, but no wait of its journal would wake it"
     );
-    task::fail(state, task, FailureReport::permanent(Failure::new(TASK_PARKED, message)))
+    task::fail(state, task, FailureReport::permanent(Failure::new("FLOW_MISUSED", message)))
 }
 
 /// Pauses the run of a task whose code does not fit its journal. A task that cannot pause fails.

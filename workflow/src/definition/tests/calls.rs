@@ -23,7 +23,7 @@ fn each_call_is_a_block_that_has_no_settings_of_the_calling_step() {
         let [step] = definition.block(*block) else { panic!("a call has one step") };
         (&**name, task(step).0, step.labels.contains_key("gpu"))
     });
-    assert_eq!(Vec::from_iter(calls), [("fix", "fix", false), ("test", "shell", false)]);
+    assert_eq!(Vec::from_iter(calls), [("fix", "fix", false), ("test", "run", false)]);
     assert_eq!(schema::mistakes(&text), [""; 0]);
 }
 
@@ -38,10 +38,9 @@ fn mistakes_in_calls_and_computed_payloads_are_named() {
         ("- { id: a, action: f, calls: [x] }", "a map from names to steps"),
         ("- { id: a, action: f, calls: { 'a/b': { run: x } } }", "cannot name a call"),
         ("- { id: a, run: x, calls: { b: { run: x } } }", "`calls`"),
-        ("- { id: a, action: f, with: { x: '${{ call.x }}' } }", "`call`"),
         ("- { id: a, action: f, calls: { b: { run: x, workspace: shared } } }", "workspace by its name"),
         ("- { id: a, action: f, with: '${{ 1 }} ${{ 2 }}' }", "`with`"),
-        ("- { id: a, action: shell, with: '${{ inputs }}' }", "`with`"),
+        ("- { id: a, action: run, with: '${{ inputs }}' }", "`with`"),
     ] {
         let errors = compile(&workflow(text)).expect_err(text).render("file");
         assert!(errors.contains(part), "{text}: {errors}");

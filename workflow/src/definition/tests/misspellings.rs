@@ -34,7 +34,7 @@ const DATA: [&str; 17] = [
     "tools",
 ];
 /// The author names the entries of these fields, but each entry has fixed fields.
-const NAMED: [&str; 4] = ["templates", "artifacts", "services", "mcpServers"];
+const NAMED: [&str; 5] = ["templates", "artifacts", "services", "mcpServers", "calls"];
 /// The values of these fields come from a closed set, or name a part of the file.
 const CLOSED: [&str; 15] = [
     "mode",
