@@ -18,6 +18,7 @@ pub const JOURNAL_DIVERGED: &str = "JOURNAL_DIVERGED";
 
 open_enum! {
     /// What an entry stands for.
+    #[non_exhaustive]
     EntryKind {
         /// Code that the worker executes.
         Step => "step",
@@ -38,6 +39,7 @@ open_enum! {
 
 open_enum! {
     /// How far the work of an entry has got.
+    #[non_exhaustive]
     EntryState {
         /// A step with effects has begun.
         Started => "started",

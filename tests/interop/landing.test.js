@@ -392,7 +392,7 @@ async function obeyed(pull, count = 1) {
     const own = (await runsOf(cluster, pull.host.repository)).filter(isOwn);
     return own.length === count && own;
   });
-  for (const { status, error } of runs) assert.equal(status, "completed", error?.message);
+  for (const { status, error } of runs) assert.equal(status, "completed", error?.message ?? "the run has no error");
   return answers(pull);
 }
 

@@ -171,7 +171,7 @@ fn name_of(given: &wire::NewEntry, redaction: &Redaction<'_>) -> Result<EntryNam
         wire::EntryKind::Call => EntryKind::Call,
         wire::EntryKind::Ask => EntryKind::Ask,
         wire::EntryKind::Restart => EntryKind::Restart,
-        wire::EntryKind::Unknown(_) => return Err("the entry has an unknown `kind`".to_owned()),
+        _ => return Err("the entry has an unknown `kind`".to_owned()),
     };
     let name = given.name.as_deref().unwrap_or_default();
     if given.key.is_empty()

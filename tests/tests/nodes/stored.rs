@@ -112,6 +112,14 @@ impl Node {
             if is_restored {
                 undo_renewal(old, &mut new);
             }
+            if is_restored && stored.alive.get("function").is_some_and(|run| *path == format!("/runs/{run}"))
+            {
+                ensure!(
+                    new["status"] == "paused",
+                    "a restored function may repeat steps, but goes on: {new}"
+                );
+                new["status"] = old["status"].clone();
+            }
             let lost = missing(old, &new, "");
             ensure!(lost.is_empty(), "GET {path}: {}", lost.join("; "));
         }

@@ -154,6 +154,10 @@ impl Repositories {
                 "only the file of a connected repository on Gitea, GitHub or GitLab can use this action: see `orc repo add`",
             )),
         };
+        Ok(self.result_of(task, ended))
+    }
+
+    fn result_of(&self, task: &Task, ended: Result<Value, Failed>) -> RepoActionResult {
         let mut result = RepoActionResult::default();
         (result.output, result.error) = match ended {
             Ok(output) => (output, None),
@@ -174,7 +178,7 @@ impl Repositories {
         if let Some(pictures) = result.output.get_mut(PICTURES) {
             result.pictures = serde_json::from_value(pictures.take()).unwrap_or_default();
         }
-        Ok(result)
+        result
     }
 
     async fn original_of(&self, mut run: Arc<Run>) -> Result<RunId, RepositoryError> {
