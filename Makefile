@@ -103,7 +103,7 @@ lint-libraries: setup
 	cargo clippy -p orc-client -- -D warnings # without the feature `tls`
 	$(CLIPPY_OTHER) benches/libraries/Cargo.toml -- -D warnings
 
-TYPED_SCRIPTS := .ci/*.py tools/{build,machine,nodes,processes,quick}.py benches/{bench_artifacts,bench_ci,bench_history,bench_libraries,history,soak,ci/*,libraries/*}.py deploy/packaging/*.py
+TYPED_SCRIPTS := .ci/*.py tools/{build,machine,nodes,processes,quick}.py benches/{bench_artifacts,bench_ci,bench_functions,bench_history,bench_libraries,history,soak,ci/*,functions/*,libraries/*}.py deploy/packaging/*.py
 MYPY = $(IN_PYTHON_ENV) MYPYPATH=tools:tests/manual mypy --strict --cache-dir=/dev/null
 
 lint-python: ## Ruff and mypy on the Python code of tests, tools and examples

@@ -13,7 +13,6 @@ Exits with status 1 if a task does not complete in one attempt with its payload 
 
 import argparse
 import json
-import os
 import select
 import subprocess
 import sys
@@ -24,11 +23,14 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from pathlib import Path
 from statistics import median
-from typing import Any
+from typing import Any, TypeVar
 
 from bench_growth import say, three_nodes
+from machine import cpu_seconds
 from peers import install
 from processes import Failed, Processes, temporary_processes
+
+T = TypeVar("T")
 
 PROGRAMS = install.ROOT / "benches" / "libraries"
 ACTION = "bench_echo"
@@ -98,11 +100,11 @@ def build_workers(folder: Path) -> list[Worker]:
     ]
 
 
-def in_turns(workers: list[Worker], rounds: int) -> Iterator[Worker]:
-    """Each round begins with another worker, so that a drift of the machine's speed affects all alike."""
+def in_turns(subjects: list[T], rounds: int) -> Iterator[T]:
+    """Each round begins with another subject, so that a drift of the machine's speed affects all alike."""
     for number in range(rounds):
-        first = number % len(workers)
-        yield from workers[first:] + workers[:first]
+        first = number % len(subjects)
+        yield from subjects[first:] + subjects[:first]
 
 
 class Bench:
@@ -179,12 +181,6 @@ def verified_seconds(ids: list[str], events: list[dict[str, Any]]) -> float:
             raise Failed(f"task {number} has the output {outputs.get(task)} after {attempts[task]} attempts")
     elapsed = datetime.fromisoformat(events[-1]["at"]) - datetime.fromisoformat(events[0]["at"])
     return max(elapsed.total_seconds(), 0.001)  # the times have whole milliseconds
-
-
-def cpu_seconds(pid: int) -> float:
-    """Returns the user and system time of all threads of a process."""
-    user, system = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
-    return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
 def print_table(workers: list[Worker]) -> None:

@@ -40,6 +40,9 @@ bench-ci: measured-program ## checkouts, caches, checkpoints, logs and pushes be
 bench-libraries: measured-program ## workers in Rust, JavaScript and Python: tasks a second, and time to the first result; ARGS="--rounds 1"
 	@$(BENCH_PYTHON) benches/bench_libraries.py --binary $(MEASURED) $(ARGS)
 
+bench-functions: measured-program ## durable functions in Python: a step beside Restate, and the memory of 100,000 that sleep; ARGS="--only steps --rounds 1"
+	@$(BENCH_PYTHON) benches/bench_functions.py --binary $(MEASURED) $(ARGS)
+
 bench-dashboard: lint-dashboard measured-program ## the dashboard with 100,000 runs and a log of 1,000,000 lines
 	ORC_BIN=$(MEASURED) timeout 40m $(NPM_UI) run test:scale
 

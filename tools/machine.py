@@ -1,4 +1,4 @@
-"""Finds free ports and measures the memory of processes and the disk space of folders."""
+"""Finds free ports and measures the memory and processor time of processes and the disk space of folders."""
 
 import os
 import random
@@ -42,6 +42,12 @@ def resident_mib(pid: int) -> float:
 def peak_mib(pid: int) -> float:
     """Returns the highest resident memory that a running process has had, without its children."""
     return int(Path(f"/proc/{pid}/status").read_text().split("VmHWM:")[1].split()[0]) / 1024
+
+
+def cpu_seconds(pid: int) -> float:
+    """Returns the user and system time of all threads of a process."""
+    user, system = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+    return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
 def disk_mib(folder: Path) -> float:

@@ -38,12 +38,16 @@ def nats():
 
 
 def restate():
+    tools, load = restate_programs(), driver("restate-bench", "restate-load")
+    return {**tools, "restate-load": load, "restate-service": load.with_name("restate-service")}, RESTATE
+
+
+def restate_programs():
+    """Returns the paths of Restate's own programs, without building the drivers."""
     kind = "arm64" if platform.machine() in ("aarch64", "arm64") else "x64"
     names = {name: f"@restatedev/{name}-linux-{kind}" for name in ("restate-server", "restatectl")}
     modules = npm("restate", {package: RESTATE for package in names.values()})
-    tools = {name: modules / package / "bin" / name for name, package in names.items()}
-    load = driver("restate-bench", "restate-load")
-    return {**tools, "restate-load": load, "restate-service": load.with_name("restate-service")}, RESTATE
+    return {name: modules / package / "bin" / name for name, package in names.items()}
 
 
 def bullmq():

@@ -100,7 +100,7 @@ class Restate(Peer):
         service, *ports = free_ports(1 + 3 * self.nodes)
         fabric, ingress, admin = in_parts(ports, 3)
         self.ingress = [f"127.0.0.1:{port}" for port in ingress]
-        self.help_with("restate-service", self.tools["restate-service"], "--port", service)
+        self.help_with("restate-service", *self.service_command(service))
         for node in range(self.nodes):
             name = f"restate-{node}"
             data = self.processes.data(name)
@@ -116,6 +116,9 @@ class Restate(Peer):
         for address in self.ingress:
             run = lambda address=address: call("POST", f"http://{address}/Workflow/run", {}, within=20)
             self.wait_for(f"a workflow through {address}", run)
+
+    def service_command(self, port):
+        return [self.tools["restate-service"], "--port", port]
 
     def config(self, node, data, fabric, ingress, admin):
         addresses = ", ".join(f'"http://127.0.0.1:{port}"' for port in fabric)

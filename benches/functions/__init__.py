@@ -1,0 +1,1 @@
+"""The measurements and the workers of benches/bench_functions.py."""
