@@ -8,14 +8,16 @@ answer.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import itertools
 import json
 import time
-from typing import Any
+from collections.abc import Callable
+from typing import Any, cast
 
 from websockets.asyncio.client import ClientConnection
 from websockets.exceptions import ConnectionClosed
+from websockets.frames import Frame, Opcode
+from websockets.protocol import Event, State
 
 from .._core.nodes import PAUSE_MAX, Nodes
 from .._errors import OrcError, from_response
@@ -55,7 +57,7 @@ class Channel:
             try:
                 head, content = await line.call(target, body, ANSWER_TIMEOUT + wait)
                 if 200 <= head["status"] < 300:
-                    return json.loads(content)
+                    return json.loads(content.decode())
                 error = self._nodes.explain(self._nodes[line.position], from_response(head["status"], content))
                 error.retryable |= error.status == 401 and self._nodes.renew_token(line.token)
             except OrcError as failure:
@@ -101,43 +103,54 @@ class _Line:
         self.address = nodes[position].name.chosen
         self.failure: OrcError | None = None
         self._loop = asyncio.get_running_loop()
-        self._socket: ClientConnection | None = None
+        self._socket: _CallSocket | None = None
         self._settled = asyncio.Event()
         self._ids = itertools.count(1)
         self._answers: dict[int, asyncio.Future[Answer | None]] = {}
-        self._cancels: set[asyncio.Task[None]] = set()
+        self._deadlines: dict[int, float] = {}
+        self._timer: asyncio.TimerHandle | None = None
         self.task = self._loop.create_task(self._receive(nodes))
 
     async def call(self, target: str, body: bytes, timeout: float) -> Answer:
         await self._settled.wait()
         if self.failure:
             raise self.failure
+        assert self._socket, "a line that has not failed is open"
         number = next(self._ids)
         answer: asyncio.Future[Answer | None] = self._loop.create_future()
         self._answers[number] = answer
-        timer = self._loop.call_later(timeout, self.abort)
+        deadline = self._deadlines[number] = self._loop.time() + timeout
+        if self._timer is None or deadline < self._timer.when():
+            self._check_deadlines()
         try:
-            await self._send(b'{"id":%d,"method":"POST","target":"%b"}\n%b' % (number, target.encode(), body))
+            self._socket.send_now(b'{"id":%d,"method":"POST","target":"%b"}\n%b' % (number, target.encode(), body))
             if result := await answer:
                 return result
             raise self.failure or AssertionError("a call without an answer has a failure")
         finally:
-            timer.cancel()
+            del self._deadlines[number]
             if self._answers.pop(number, None) and not self.failure:
-                self._cancels.add(cancel := self._loop.create_task(self._send(f'{{"cancel":{number}}}')))
-                cancel.add_done_callback(self._cancels.discard)
+                self._socket.send_now(f'{{"cancel":{number}}}')
 
-    async def _send(self, frame: bytes | str) -> None:
-        assert self._socket, "a line that has not failed is open"
-        # `_receive` reports the end of the connection.
-        with contextlib.suppress(ConnectionClosed):
-            await self._socket.send(frame)
+    def _check_deadlines(self) -> None:
+        """One timer serves all calls, because most have their answer long before it fires."""
+        if self._timer:
+            self._timer.cancel()
+        self._timer = None
+        if (earliest := min(self._deadlines.values(), default=None)) is None:
+            return
+        if earliest <= self._loop.time():
+            self.abort()
+        else:
+            self._timer = self._loop.call_at(earliest, self._check_deadlines)
 
     def abort(self) -> None:
         """Fails all calls."""
         self.failure = self.failure or broken("the call channel broke")
         self.task.cancel()
         self._settled.set()
+        if self._timer:
+            self._timer.cancel()
         if self._socket:
             self._socket.transport.abort()
         while self._answers:
@@ -146,16 +159,52 @@ class _Line:
 
     async def _receive(self, nodes: Nodes) -> None:
         try:
-            self._socket = await open_socket(nodes, nodes[self.position], "/api/v1/calls")
+            socket = await open_socket(nodes, nodes[self.position], "/api/v1/calls", _CallSocket)
+            self._socket = cast(_CallSocket, socket)
+            self._socket.on_message = self._deliver
             self._settled.set()
             while True:
-                first_line, _, content = (await self._socket.recv(decode=False)).partition(b"\n")
-                head = json.loads(first_line)
-                if (answer := self._answers.pop(head["id"], None)) and not answer.done():
-                    answer.set_result((head, content))
+                self._deliver(await socket.recv(decode=False))
         except OrcError as error:
             self.failure = error
-        except (ConnectionClosed, ValueError, KeyError, TypeError):
+        except ConnectionClosed:
             pass
         finally:
             self.abort()
+
+    def _deliver(self, message: bytes) -> None:
+        first_line, _, content = message.partition(b"\n")
+        try:
+            head = json.loads(first_line.decode())
+            answer = self._answers.pop(head["id"], None)
+        except (ValueError, KeyError, TypeError):
+            self.abort()
+            return
+        if answer and not answer.done():
+            answer.set_result((head, content))
+
+
+class _CallSocket(ClientConnection):
+    """Sends and receives without `send` and `recv`, which cost several coroutines and a turn of the event loop."""
+
+    on_message: Callable[[bytes], None] | None = None
+    """Gets each binary message that is one frame. `recv` returns the others, such as those that a proxy has split."""
+
+    def process_event(self, event: Event) -> None:
+        if self.on_message and isinstance(event, Frame) and event.fin and event.opcode is Opcode.BINARY:
+            self.on_message(bytes(event.data))
+        else:
+            super().process_event(event)
+
+    def send_now(self, message: bytes | str) -> None:
+        """Does nothing on a closed socket, which `recv` reports.
+
+        The buffer needs no limit of its own: each caller waits for its answer, and a timeout aborts the socket.
+        """
+        if self.protocol.state is not State.OPEN or self.transport.is_closing():
+            return
+        if isinstance(message, str):
+            self.protocol.send_text(message.encode())
+        else:
+            self.protocol.send_binary(message)
+        self.transport.write(b"".join(self.protocol.data_to_send()))

@@ -181,7 +181,9 @@ class _DirectConnect(connect):
         return exc
 
 
-async def open_socket(nodes: Nodes, node: Node, target: str) -> ClientConnection:
+async def open_socket(
+    nodes: Nodes, node: Node, target: str, kind: type[ClientConnection] = _Socket
+) -> ClientConnection:
     """Opens a WebSocket with the worker's token. The error is retryable unless no node will accept it."""
     token = nodes.token
     try:
@@ -197,7 +199,7 @@ async def open_socket(nodes: Nodes, node: Node, target: str) -> ClientConnection
             open_timeout=OPEN_TIMEOUT,
             ping_interval=None,
             max_size=FRAME_BYTES_MAX,
-            create_connection=_Socket,
+            create_connection=kind,
         )
     except InvalidStatus as refusal:
         error = nodes.explain(node, _refusal(refusal.response.status_code, bytes(refusal.response.body)))
