@@ -2618,6 +2618,7 @@ __name(wellFormed, "wellFormed");
 init_time();
 
 // src/functions/execution.js
+init_errors();
 init_time();
 
 // src/worker/turns.js
@@ -2653,6 +2654,9 @@ function defer(job) {
   port2.postMessage(null);
 }
 __name(defer, "defer");
+
+// src/functions/branch.js
+init_time();
 
 // src/functions/entries.js
 var VALUE_BYTES_MAX = 256 * 1024;
@@ -2755,6 +2759,7 @@ var StepError = class extends TaskError {
 
 // src/functions/branch.js
 var WAITS = /* @__PURE__ */ new Set(["sleep", "signal", "call", "ask"]);
+var DOUBTS = { interval: 50, looksMax: 100 };
 var Branch = class {
   static {
     __name(this, "Branch");
@@ -2779,6 +2784,8 @@ var Branch = class {
   #open = /* @__PURE__ */ new Map();
   /** How many open calls await a step, a write or a turn. */
   #workCount = 0;
+  /** How many of those wait for the end of a doubt. */
+  #heldCount = 0;
   /** @type {Set<JournalEntry>} */
   #waits = /* @__PURE__ */ new Set();
   #hasEnded = false;
@@ -2817,12 +2824,11 @@ var Branch = class {
     } catch (error) {
       result = { type: "threw", error };
       if (this.#open.size > 0 || this.#used.size > 0) await this.#finishCalls();
+      this.execution.unreached.forget(this.prefix, { keyedOnly: true });
     }
     const [open] = this.#open.keys();
     if (open)
       this.refuse(`the code returned before ${open} had ended: await each call, or use \`flow.race\``);
-    const moved2 = !this.isStopped && this.execution.signals.endBranch(this.prefix);
-    if (moved2) this.execution.end(moved2);
     if (this.isStopped) return never();
     this.#hasEnded = true;
     this.#update();
@@ -2858,15 +2864,19 @@ var Branch = class {
     const key = this.#keyOf(call);
     const entry = this.execution.journal.last(key);
     const { kind, digest } = call;
-    const isKeyed2 = call.key !== void 0;
-    if (!this.isStopped) this.execution.host.observe?.({ prefix: this.prefix, key, kind, digest, isKeyed: isKeyed2 });
+    const isKeyed = call.key !== void 0;
+    if (!this.isStopped) this.execution.host.observe?.({ prefix: this.prefix, key, kind, digest, isKeyed });
     this.#check(key, call, entry);
     if (this.isStopped) return never();
-    if (kind === "signal") this.execution.signals.reach(key);
-    this.#open.set(key, isKeyed2);
+    if (entry) this.execution.unreached.reach(entry);
+    this.#open.set(key, isKeyed);
     this.#update();
     try {
       return await act(key, entry);
+    } catch (error) {
+      if (isKeyed && !(error instanceof StepError))
+        this.execution.unreached.forget(this.prefix, { keyedOnly: true });
+      throw error;
     } finally {
       if (this.isStopped) await never();
       this.#open.delete(key);
@@ -2899,6 +2909,8 @@ var Branch = class {
     const { number, key, state, error } = entry;
     this.lastResult = Math.max(this.lastResult, number);
     this.hasThrown ||= state === "cancelled";
+    this.execution.unreached.read(entry);
+    if (entry.earlier && (state === "failed" || state === "cancelled")) this.execution.keptFailures.push(key);
     if (state === "cancelled")
       throw new StepError(key, { message: "cancelled", ...error, code: "CANCELLED" });
     if (state === "completed" || state === "timedOut") return entry;
@@ -2948,6 +2960,23 @@ var Branch = class {
     for (let branch = this; branch; branch = branch.#parent)
       if (branch.isLosing) await never();
   }
+  /** Resolves when no new work is in doubt. Diverges if the branches have gone as far as they can before that. */
+  async outlastDoubts() {
+    const { execution } = this;
+    const { busy, unreached } = execution;
+    let [strayCount, quietCount] = [0, 0];
+    for (let doubt = unreached.doubt(); doubt; doubt = unreached.doubt()) {
+      const strays = doubt.overlap === "branch" && busy.values().some((branch) => branch.#open.size === 0);
+      const works = busy.values().some((branch) => branch.#workCount > branch.#heldCount);
+      strayCount = strays ? strayCount + 1 : 0;
+      quietCount = strays || works ? 0 : quietCount + 1;
+      unreached.trustsBranches ||= strayCount > DOUBTS.looksMax;
+      if (quietCount > (execution.hasExplicitKeys ? DOUBTS.looksMax : 0)) return execution.diverge(doubt);
+      this.#heldCount++;
+      await this.work(sleep(DOUBTS.interval, this.abortSignal));
+      this.#heldCount--;
+    }
+  }
   /** @param {Call} call */
   #keyOf({ name, key }) {
     if (typeof name !== "string" || name === "")
@@ -2977,6 +3006,7 @@ var Branch = class {
     }
     if (this.#used.has(key)) return this.refuse(`${key} was used before: give each call a key of its own`);
     if (call.key !== void 0) this.#used.add(key);
+    this.execution.hasExplicitKeys ||= call.key !== void 0;
     if (!entry) return;
     if (entry.kind !== call.kind)
       this.diverge(key, `was recorded as a ${entry.kind}, but is now a ${call.kind}`);
@@ -2985,11 +3015,10 @@ var Branch = class {
   }
   /**
    * @param {string} key
-   * @param {string} difference
+   * @param {string} reason
    */
-  diverge(key, difference) {
-    const message = `${key} ${difference}: restore the code or rename the step, and resume the run`;
-    this.execution.end({ type: "diverged", key, message });
+  diverge(key, reason) {
+    this.execution.diverge({ key, reason, remedy: "deploy code that fits" });
   }
   /**
    * @param {string} key
@@ -2997,12 +3026,22 @@ var Branch = class {
    * @param {(write: Writer, key: string) => Promise<JournalEntry>} begin
    */
   async #begin(key, call, begin) {
-    const { host, journal, signals } = this.execution;
-    const moved2 = WAITS.has(call.kind) && signals.beginWait(this.prefix, { key, kind: call.kind });
-    if (moved2) this.execution.end(moved2);
-    if (moved2 || host.isDry) return never();
-    const write = this.#writer(key, call, journal.seen);
-    if (call.kind === "step") await this.beforeWork();
+    const { execution } = this;
+    const { host, journal, unreached } = execution;
+    const isCancelled = journal.stopping !== void 0 && !this.hasThrown;
+    const isGuarded = (call.hasEffects || WAITS.has(call.kind)) && !isCancelled;
+    const doubt = isGuarded ? unreached.begin(key, call) : void 0;
+    if (doubt && !doubt.overlap) return execution.diverge(doubt);
+    const lost = call.kind === "restart" && unreached.lostSignal({ isFinal: true });
+    if (lost) return execution.diverge(lost);
+    const mayDoubt = isGuarded && unreached.claims.size > 0;
+    if (mayDoubt || call.kind === "step" && !host.isDry) await this.beforeWork();
+    if (mayDoubt && unreached.doubt()) {
+      await this.outlastDoubts();
+      await this.beforeWork();
+    }
+    if (host.isDry) return never();
+    const write = this.#writer(key, call, unreached.begunAfter(key));
     if (journal.stopping === void 0 || this.hasThrown || call.ignoresStop) return begin(write, key);
     return write({ state: "cancelled", error: { code: "CANCELLED", message: journal.stopping } });
   }
@@ -3133,17 +3172,21 @@ function runAll(parent, { name, key, codes }, concurrency) {
   return parent.open({ name, key, kind: "fork" }, async (fork) => {
     const { hasThrown } = parent;
     const results = new Array(codes.length);
-    parent.execution.signals.expectBranches(fork, codes.length, false);
+    const { unreached } = parent.execution;
+    const laneCount = Math.floor(Math.min(concurrency, codes.length));
+    for (let position = laneCount; position < codes.length; position++)
+      unreached.setAside(prefixOf(fork, position));
     let next = 0;
     const runLane = /* @__PURE__ */ __name(async () => {
       while (next < codes.length) {
         const position = next++;
         const branch = branchOf(parent, fork, position, hasThrown);
+        if (position >= laneCount) unreached.takeUp(branch.prefix);
         results[position] = await branch.run(codes[position]);
         join3(parent, branch);
       }
     }, "runLane");
-    await Promise.all(Array.from({ length: Math.min(concurrency, codes.length) }, runLane));
+    await Promise.all(Array.from({ length: laneCount }, runLane));
     return results.map(unwrap);
   });
 }
@@ -3164,8 +3207,7 @@ function runRace(parent, { name, key, codes }) {
 }
 __name(runRace, "runRace");
 async function decide(parent, key, codes) {
-  const { journal, signals } = parent.execution;
-  signals.expectBranches(key, codes.length, true);
+  const { journal, unreached } = parent.execution;
   const begunAfter = journal.seen;
   const branches = codes.map((_, position2) => branchOf(parent, key, position2, parent.hasThrown));
   const ended = [];
@@ -3180,7 +3222,11 @@ async function decide(parent, key, codes) {
   ended.sort((one, other) => rank(one.position) - rank(other.position) || one.position - other.position);
   const [{ position, result }] = ended;
   const losers = branches.toSpliced(position, 1);
-  for (const loser of losers) loser.stop();
+  for (const loser of losers) {
+    loser.stop();
+    unreached.forget(loser.prefix);
+  }
+  if (unreached.doubt()) await parent.outlastDoubts();
   const drop = /* @__PURE__ */ __name(() => losers.flatMap(({ prefix }) => journal.waitsBelow(prefix)), "drop");
   parent.accept(
     await parent.write({ key, kind: "race", state: "completed", begunAfter, value: position }, drop)
@@ -3211,7 +3257,17 @@ async function runStep(branch, { name, work, args }, options) {
     throw misuse(`the step ${name} needs a function, as in \`flow.step(name, send, [user])\``);
   const policy = policyOf(name, options);
   const digest = args.length > 0 ? digestOf(throughJson(args, `the list of arguments of ${name}`)) : void 0;
-  const entry = await branch.record({ name, kind: "step", key: options.key, digest }, async (write, key) => {
+  const call = (
+    /** @type {const} */
+    {
+      name,
+      kind: "step",
+      key: options.key,
+      digest,
+      hasEffects: options.effects
+    }
+  );
+  const entry = await branch.record(call, async (write, key) => {
     if (options.effects) {
       const started = await write({ state: "started" });
       if (started.state !== "started") return started;
@@ -3415,11 +3471,14 @@ var Flow = class _Flow {
    */
   async signal(name, { key, timeout } = {}) {
     const duration = timeout === void 0 ? void 0 : millisOf(timeout, `the timeout of the signal ${name}`);
-    const { state, value = null } = await this.#branch.record(
+    const entry = await this.#branch.record(
       { name, kind: "signal", key },
       (write) => write({ state: "waiting", name, duration })
     );
-    return state === "timedOut" ? void 0 : { data: value };
+    if (entry.state !== "timedOut") return { data: entry.value ?? null };
+    if (duration !== void 0) return void 0;
+    this.#branch.diverge(entry.key, "has timed out, but now has no time limit");
+    return never();
   }
   /**
    * Runs the step with this name in the function's `calls` as a child run, and returns its output.
@@ -3507,9 +3566,27 @@ function repeatedAfterRetry(earlier) {
     const known = branches.get(prefix);
     return known && (known.segment === segment2 ? known.latestOfOthers : known.latest) >= number;
   }), "isHandled");
-  return (entry) => entry.state === "waiting" || ["failed", "cancelled"].includes(entry.state) && !isHandled(entry);
+  const races = cancelledRaces(earlier);
+  return (entry) => entry.state === "waiting" || (["failed", "cancelled"].includes(entry.state) || races.has(entry)) && !isHandled(entry);
 }
 __name(repeatedAfterRetry, "repeatedAfterRetry");
+function cancelledRaces(earlier) {
+  const cancelled = /* @__PURE__ */ new Set();
+  const signalled = /* @__PURE__ */ new Map();
+  const races = /* @__PURE__ */ new Set();
+  for (const entry of earlier) {
+    const { key, kind, state, value: winner = 0 } = entry;
+    if (kind === "race") {
+      const hasReturned = signalled.get(key)?.values().some((position) => position !== winner);
+      if (cancelled.has(prefixOf(key, winner)) && !hasReturned) races.add(entry);
+    } else if (state === "cancelled") for (const { prefix } of levelsOf(key)) cancelled.add(prefix);
+    else if (kind === "signal" && state === "completed")
+      for (const { prefix, segment: segment2, position } of levelsOf(key))
+        signalled.getOrInsert(prefix + segment2, /* @__PURE__ */ new Set()).add(position);
+  }
+  return races;
+}
+__name(cancelledRaces, "cancelledRaces");
 
 // src/functions/journal.js
 var BATCH_BYTES_MAX = WRITE_BYTES_MAX - 128 * 1024;
@@ -3525,6 +3602,8 @@ var Journal = class {
   restart;
   /** Why the function should clean up and end. @type {string | undefined} */
   stopping;
+  /** The number of the `started` or `waiting` entry of each step with effects, call and wait for a signal. @type {Map<string, number>} */
+  begun = /* @__PURE__ */ new Map();
   #host;
   #signal;
   /** @type {Map<string, JournalEntry>} */
@@ -3579,13 +3658,13 @@ var Journal = class {
     return entries.filter(({ key }) => !this.isLost(key)).map(({ number }) => number);
   }
   /**
-   * Whether a wait is below a loser of a recorded race.
+   * Whether a call is below a loser of a recorded race.
    * @param {string} key
    */
   isLost(key) {
     return levelsOf(key).some(({ prefix, segment: segment2, position }) => {
       const fork = this.last(prefix + segment2);
-      return fork?.kind === "race" && fork.state === "completed" && (fork.value ?? 0) !== position;
+      return position !== void 0 && fork?.kind === "race" && fork.state === "completed" && (fork.value ?? 0) !== position;
     });
   }
   /**
@@ -3666,12 +3745,14 @@ var Journal = class {
   #add(entry) {
     this.seen = entry.number;
     if (isRestart(entry)) {
-      for (const index of [this.#lastByKey, this.#waitsByBranch, this.#listeners]) index.clear();
+      for (const index of [this.begun, this.#lastByKey, this.#waitsByBranch, this.#listeners]) index.clear();
       [this.restart, this.size] = [entry, 1];
       return;
     }
     this.size++;
     this.#lastByKey.set(entry.key, entry);
+    if (entry.state === "started" || entry.state === "waiting" && ["call", "signal"].includes(entry.kind))
+      this.begun.set(entry.key, entry.number);
     if (entry.state !== "waiting") {
       this.#listeners.get(entry.key)?.(entry);
       this.#listeners.delete(entry.key);
@@ -3694,7 +3775,9 @@ var Meter = class {
   #signal;
   /** What earlier attempts have reported. @type {Promise<number> | undefined} */
   #base;
-  /** The highest total that the journal has. */
+  /** The highest total that earlier attempts have recorded, also in branches that wait. @type {number | undefined} */
+  #recorded;
+  /** The highest total that this attempt has read or recorded. */
   #promised = 0;
   /**
    * @param {Host} host
@@ -3719,8 +3802,9 @@ var Meter = class {
     const { value } = await branch.record(
       { ...call, name: "spend", digest: digestOf(usd) },
       async (write) => {
+        this.#recorded ??= highestTotal(branch.execution.journal);
         const base = await branch.send(this.#readBase());
-        this.#promised = Math.max(base, this.#promised) + Math.round(usd * MICROS);
+        this.#promised = Math.max(base, this.#recorded, this.#promised) + Math.round(usd * MICROS);
         return write({ state: "completed", value: { usd, totalUsd: this.#promised / MICROS } });
       }
     );
@@ -3744,101 +3828,287 @@ var Meter = class {
     return this.#host.spend(Math.max(0, total - await this.#readBase()) / MICROS, this.#signal);
   }
 };
+function highestTotal(journal) {
+  const charges = journal.lastEntries().filter(({ key }) => /(^|\/)spend[#[][^/]*$/.test(key));
+  return charges.reduce((total, { value }) => Math.max(total, Math.round(value?.totalUsd * MICROS) || 0), 0);
+}
+__name(highestTotal, "highestTotal");
 
-// src/functions/signals.js
-var Signals = class {
+// src/functions/unreached.js
+var ALL = "*";
+var COUNTED = "";
+var KEEP_WAIT = "deploy code that keeps the old wait";
+var Unreached = class {
   static {
-    __name(this, "Signals");
+    __name(this, "Unreached");
   }
+  /** By key. @type {Map<string, Claim>} */
+  claims = /* @__PURE__ */ new Map();
+  /** Whether a claim in another branch casts no doubt, because that branch may still reach it. */
+  trustsBranches = false;
   #journal;
-  /** The keys of the unreached waits for each signal. @type {Map<string, Set<string>>} */
-  #unreached = /* @__PURE__ */ new Map();
-  /** The key of the last new wait for each signal that has unreached waits. @type {Map<string, string>} */
-  #newWaits = /* @__PURE__ */ new Map();
-  /** Whether each branch that may still reach its waits is in a race, by its prefix. @type {Map<string, boolean>} */
-  #branches = /* @__PURE__ */ new Map();
+  /** The keys of the claims that are not set aside, by identity. @type {Map<string, Set<string>>} */
+  #twins = /* @__PURE__ */ new Map();
+  /** By the prefix of a branch. @type {Map<string, Claim[]>} */
+  #below = /* @__PURE__ */ new Map();
+  /** By the sort of claim, the prefix and the lane. @type {Map<string, Lane>} */
+  #lanes = /* @__PURE__ */ new Map();
+  /** The highest `begunAfter` that was read, by the prefix and the lane. @type {Map<string, number>} */
+  #passed = /* @__PURE__ */ new Map();
+  /** By key. @type {Map<string, Work>} */
+  #doubtful = /* @__PURE__ */ new Map();
+  /** The latest wait for each signal that the code has called. @type {Map<string, { key: string, begunAfter: number }>} */
+  #lastWaits = /* @__PURE__ */ new Map();
   /** @param {Journal} journal As it is before the first call. */
   constructor(journal) {
     this.#journal = journal;
-    const entries = [...journal.lastEntries()];
-    const hasKeyedFailure = entries.some(({ key, error }) => error && isKeyed(key));
-    for (const { key, kind } of entries) {
-      if (kind !== "signal" || journal.isLost(key) || hasKeyedFailure && isKeyed(key)) continue;
-      const name = nameOf(key);
-      this.#unreached.set(name, (this.#unreached.get(name) ?? /* @__PURE__ */ new Set()).add(key));
+    const lanes = /* @__PURE__ */ new Map();
+    for (const claim of claimsOf(journal)) {
+      this.claims.set(claim.key, claim);
+      this.#twins.getOrInsert(claim.identity, /* @__PURE__ */ new Set()).add(claim.key);
+      for (const { prefix, segment: segment2 } of levelsOf(claim.key)) {
+        this.#below.getOrInsert(prefix, []).push(claim);
+        for (const lane of [ALL, laneOf(segment2)])
+          lanes.getOrInsert(`${claim.isSignal}/${prefix}${lane}`, /* @__PURE__ */ new Map()).getOrInsert(segment2, []).push(claim);
+      }
     }
-  }
-  /** @param {string} key */
-  reach(key) {
-    this.#unreached.get(nameOf(key))?.delete(key);
+    for (const [place, calls] of lanes) this.#lanes.set(place, [...calls]);
   }
   /**
-   * Must be called before the first branch of a fork begins.
-   * @param {string} fork
-   * @param {number} count
-   * @param {boolean} isRacing
+   * Notes that the code has made a recorded call.
+   * @param {JournalEntry} entry
    */
-  expectBranches(fork, count, isRacing) {
-    for (let position = 0; position < count; position++)
-      this.#branches.set(prefixOf(fork, position), isRacing);
+  reach({ key, kind, begunAfter = 0 }) {
+    if (this.claims.size === 0) return;
+    this.#remove(key);
+    if (kind === "signal") this.#noteWait(key, begunAfter);
   }
   /**
-   * Must be called before a new wait of any kind is written.
+   * Notes that a call has its result. Further work must depend on a failure, so that counts with its number.
+   * @param {JournalEntry} entry
+   */
+  read({ key, kind, state, number, begunAfter = 0 }) {
+    if (this.claims.size === 0 || kind === "race") return;
+    const isFailure = state === "failed" || state === "cancelled";
+    for (const { prefix, segment: segment2 } of levelsOf(key))
+      for (const lane of [ALL, isFailure ? COUNTED : laneOf(segment2)])
+        this.#passed.set(
+          prefix + lane,
+          Math.max(this.#passedIn(prefix, lane), isFailure ? number : begunAfter)
+        );
+  }
+  /**
+   * The `begunAfter` of a new call.
+   * @param {string} key
+   */
+  begunAfter(key) {
+    const { seen, stopping } = this.#journal;
+    if (this.claims.size === 0 || stopping !== void 0) return seen;
+    return Math.min(...[false, true].map((isSignal) => this.#ahead(key, isSignal)?.passed ?? seen));
+  }
+  /** @param {string} prefix Of a branch that waits for its turn in a `map`. */
+  setAside(prefix) {
+    for (const { key, identity } of this.#below.get(prefix) ?? []) this.#twins.get(identity)?.delete(key);
+  }
+  /** @param {string} prefix Of a branch that begins. */
+  takeUp(prefix) {
+    for (const { key, identity } of this.#below.get(prefix) ?? [])
+      if (this.claims.has(key)) this.#twins.get(identity)?.add(key);
+  }
+  /**
+   * Gives up the claims of a branch that has lost, or those of overlapping calls that an error may have ended.
    * @param {string} prefix
-   * @param {Pick<JournalEntry, 'key' | 'kind'>} wait
    */
-  beginWait(prefix, { key, kind }) {
-    const name = nameOf(key);
-    for (const old of kind === "signal" ? this.#atRisk(name) : []) {
-      if (!this.#mayBeReached(old, key)) return moved(old, key);
-      this.#newWaits.set(name, key);
-    }
-    return this.#branches.get(prefix) && !key.endsWith("]") ? this.endBranch(prefix) : void 0;
+  forget(prefix, { keyedOnly = false } = {}) {
+    for (const { key } of this.#below.get(prefix) ?? [])
+      if (!keyedOnly || key.includes("]", prefix.length)) this.#remove(key);
   }
-  /** @param {string} prefix */
-  endBranch(prefix) {
-    this.#branches.delete(prefix);
-    for (const [name, key] of this.#newWaits)
-      for (const old of this.#atRisk(name, prefix)) if (!isKeyed(old)) return moved(old, key);
+  /**
+   * Notes a new wait or step with effects, and returns the doubt about it.
+   * @param {string} key
+   * @param {{ kind: string, digest?: string }} call
+   * @returns {Doubt | undefined}
+   */
+  begin(key, call) {
+    const { kind } = call;
+    for (const { prefix, segment: segment2 } of kind === "step" || key.includes("]") ? [] : levelsOf(key).slice(0, -1)) {
+      const race = this.#journal.last(prefix + segment2);
+      if (!race || race.earlier) continue;
+      const reason = `was won by a branch without the new wait ${key}, which would have no rival`;
+      return { key: race.key, reason, remedy: "deploy code that keeps the branches and their order" };
+    }
+    if (this.claims.size === 0 || !["step", "call", "signal"].includes(kind)) return void 0;
+    if (kind === "signal") this.#noteWait(key, Number.POSITIVE_INFINITY);
+    const work = workOf(key, call);
+    const doubt = this.#doubtAbout(work);
+    if (doubt) this.#doubtful.set(key, work);
+    return doubt;
+  }
+  /** The oldest doubt that has not ended. */
+  doubt() {
+    for (const work of this.#doubtful.values()) {
+      const doubt = this.#doubtAbout(work);
+      if (doubt) return doubt;
+      this.#doubtful.delete(work.key);
+    }
     return void 0;
   }
   /**
-   * The unreached waits that have taken a signal or still can. A function that cleans up may leave signals behind.
-   * @param {string} name
+   * Must be called before the function parks, and with `isFinal` before it returns or restarts.
+   * @param {{ isFinal: boolean }} options
+   * @returns {Doubt | undefined}
    */
-  *#atRisk(name, prefix = "") {
-    const journal = this.#journal;
-    if (journal.stopping !== void 0) return;
-    for (const key of this.#unreached.get(name) ?? []) {
-      const state = key.startsWith(prefix) && journal.last(key)?.state;
-      if ((state === "waiting" || state === "completed") && !journal.isLost(key)) yield key;
+  lostSignal({ isFinal }) {
+    if (this.#journal.stopping !== void 0) return void 0;
+    for (const claim of this.claims.values()) {
+      const { key, number } = claim;
+      if (!claim.isSignal || this.#isAside(claim)) continue;
+      if (isFinal ? this.#journal.last(key)?.state !== "completed" : key.includes("]")) continue;
+      const later = this.#lastWaits.get(nameOf(key));
+      if (later && later.begunAfter >= number && overlapOf(key, later.key)) return moved(key, later.key);
+      if (isFinal && number > this.#passedIn("", ALL))
+        return { key, reason: "is no longer reached, so its signal would be lost", remedy: KEEP_WAIT };
     }
+    return void 0;
   }
   /**
-   * @param {string} old
-   * @param {string} key
+   * The index yields the last claim that lies ahead, but a renamed step is the first.
+   * @param {Doubt} doubt
    */
-  #mayBeReached(old, key) {
-    const [ones, others] = [old.split("/"), key.split("/")];
-    const index = ones.findIndex((segment2, at) => segment2 !== others[at]);
-    if (index % 2 === 1) return this.#branches.has(`${ones.slice(0, index + 1).join("/")}/`);
-    return isKeyed(ones[index]) && isKeyed(others[index]);
+  earliest(doubt) {
+    const [work] = this.#doubtful.values();
+    const ahead = work && !work.isSignal && this.#ahead(work.key, false);
+    if (!ahead) return doubt;
+    for (const { key, number, isSignal } of this.claims.values())
+      if (!isSignal && number > ahead.passed && !overlapOf(key, work.key)) return { ...doubt, key };
+    return doubt;
+  }
+  /**
+   * @param {Work} work
+   * @returns {Doubt | undefined}
+   */
+  #doubtAbout({ key, isSignal, identity }) {
+    if (isSignal && this.#journal.stopping !== void 0) return void 0;
+    const [twin] = this.#twins.get(identity) ?? [];
+    const old = (isSignal ? void 0 : this.#ahead(key, false)?.claim.key) ?? twin;
+    if (old === void 0 || this.trustsBranches && overlapOf(old, key) === "branch") return void 0;
+    if (isSignal) return moved(old, key);
+    const reason = `has had its effects and is not reached, so the new ${key} might repeat them`;
+    const remedy = "deploy code that keeps the old key and adds new effects only behind it";
+    return { key: old, reason, remedy, overlap: overlapOf(old, key) };
+  }
+  /**
+   * A claim that cannot run beside this call, with the number that its branch has passed.
+   * @param {string} key
+   * @param {boolean} isSignal
+   */
+  #ahead(key, isSignal) {
+    for (const { prefix, segment: segment2, position } of levelsOf(key).reverse()) {
+      const own = laneOf(segment2);
+      for (const lane of own ? [COUNTED, own] : [ALL]) {
+        const passed = Math.max(this.#passedIn(prefix, COUNTED), this.#passedIn(prefix, lane || ALL));
+        const calls = this.#lanes.get(`${isSignal}/${prefix}${lane}`) ?? [];
+        const claim = this.#lastClaim(calls, position === void 0 ? void 0 : segment2);
+        if (claim && claim.number > passed && !this.#isAside(claim)) return { claim, passed };
+      }
+    }
+    return void 0;
+  }
+  /**
+   * Discards the reached claims that it meets, so all searches together take linear time.
+   * @param {Lane} calls
+   * @param {string | undefined} openFork
+   */
+  #lastClaim(calls, openFork) {
+    for (let index = calls.length - 1; index >= 0; index--) {
+      const [segment2, claims] = calls[index];
+      while (claims.length > 0 && !this.claims.has(claims[claims.length - 1].key)) claims.pop();
+      if (claims.length === 0) calls.splice(index, 1);
+      else if (segment2 !== openFork) return claims.at(-1);
+    }
+    return void 0;
+  }
+  /**
+   * @param {string} prefix
+   * @param {string} lane
+   */
+  #passedIn(prefix, lane) {
+    return this.#passed.get(prefix + lane) ?? 0;
+  }
+  /** @param {Claim} claim */
+  #isAside({ key, identity }) {
+    return !this.#twins.get(identity)?.has(key);
+  }
+  /**
+   * @param {string} key
+   * @param {number} begunAfter
+   */
+  #noteWait(key, begunAfter) {
+    const name = nameOf(key);
+    if (begunAfter >= (this.#lastWaits.get(name)?.begunAfter ?? 0))
+      this.#lastWaits.set(name, { key, begunAfter });
+  }
+  /** @param {string} key */
+  #remove(key) {
+    const claim = this.claims.get(key);
+    if (claim) this.#twins.get(claim.identity)?.delete(key);
+    this.claims.delete(key);
   }
 };
+function moved(old, key) {
+  const reason = `is no longer reached, so the new wait ${key} would miss its signal`;
+  return { key: old, reason, remedy: KEEP_WAIT, overlap: overlapOf(old, key) };
+}
+__name(moved, "moved");
+function* claimsOf(journal) {
+  if (journal.begun.size === 0) return;
+  const interruptible = besideFailures([...journal.lastEntries()]);
+  for (const [key, number] of journal.begun) {
+    const entry = journal.last(key);
+    if (!entry || interruptible.has(key) || journal.isLost(key)) continue;
+    if (entry.kind !== "signal" || entry.state === "waiting" || entry.state === "completed")
+      yield { ...workOf(key, entry), number };
+  }
+}
+__name(claimsOf, "claimsOf");
+function besideFailures(entries) {
+  if (!entries.some(({ key, error }) => error && key.includes("]"))) return /* @__PURE__ */ new Set();
+  const counted = /* @__PURE__ */ new Map();
+  const groups = entries.map(
+    ({ key }) => levelsOf(key).flatMap(({ prefix, segment: segment2 }) => {
+      const count = counted.get(prefix) ?? 0;
+      if (laneOf(segment2)) return [`${prefix}${count}`];
+      counted.set(prefix, count + 1);
+      return [];
+    })
+  );
+  const failed = new Set(groups.filter((_, at) => entries[at].error).flat());
+  return new Set(
+    entries.filter((_, at) => groups[at].some((group) => failed.has(group))).map(({ key }) => key)
+  );
+}
+__name(besideFailures, "besideFailures");
+function workOf(key, { kind, digest = "" }) {
+  if (kind === "signal") return { key, isSignal: true, identity: nameOf(key) };
+  const explicitKeys = levelsOf(key).map(({ segment: segment2 }) => laneOf(segment2));
+  return { key, isSignal: false, identity: `${nameOf(key)}/${digest}/${explicitKeys.join("")}` };
+}
+__name(workOf, "workOf");
+function overlapOf(old, key) {
+  const [ones, others] = [old.split("/"), key.split("/")];
+  const index = others.findIndex((segment2, at) => at < ones.length && segment2 !== ones[at]);
+  if (index % 2 === 1) return "branch";
+  return index >= 0 && laneOf(others[index]) ? "key" : void 0;
+}
+__name(overlapOf, "overlapOf");
 function nameOf(key) {
   return key.slice(key.lastIndexOf("/") + 1).split(/[#[]/, 1)[0];
 }
 __name(nameOf, "nameOf");
-function isKeyed(path2) {
-  return path2.includes("]");
+function laneOf(segment2) {
+  return segment2.endsWith("]") ? segment2.slice(segment2.indexOf("[")) : COUNTED;
 }
-__name(isKeyed, "isKeyed");
-function moved(old, key) {
-  const reason = `is no longer reached, so the new wait ${key} would miss its signal`;
-  const message = `${old} ${reason}: deploy code that keeps the old wait, and resume the run`;
-  return { type: "diverged", key: old, message };
-}
-__name(moved, "moved");
+__name(laneOf, "laneOf");
 
 // src/functions/execution.js
 var WATCH_DELAY = 20;
@@ -3872,6 +4142,10 @@ var Execution = class {
   waits = /* @__PURE__ */ new Set();
   /** The functions of steps that have not ended. @type {Set<Promise<unknown>>} */
   steps = /* @__PURE__ */ new Set();
+  /** Whether calls may overlap. */
+  hasExplicitKeys = false;
+  /** The keys of the failures of an earlier run that the function has read. @type {string[]} */
+  keptFailures = [];
   #root = new Branch(this);
   #life = new AbortController();
   /** @type {PromiseWithResolvers<Ending>} */
@@ -3891,14 +4165,14 @@ var Execution = class {
     this.host = host;
     this.journal = journal;
     this.meter = meter;
-    this.signals = new Signals(journal);
+    this.unreached = new Unreached(journal);
   }
   /** @param {FunctionBody} body */
   async run(body) {
     const { context, task } = this.host;
     const forget = onAbort(context.signal, () => this.abort(context.signal.reason));
     const input = this.journal.restart ? this.journal.restart.value ?? null : task.payload;
-    this.#root.run((branch) => body(input, new Flow(branch))).then((result) => this.end(result));
+    this.#root.run((branch) => body(input, new Flow(branch))).then((result) => this.#endWith(result));
     const ending = await this.#ending.promise;
     forget();
     if (context.signal.aborted) await Promise.allSettled(this.steps);
@@ -3920,6 +4194,15 @@ var Execution = class {
   abort(error) {
     this.end({ type: "aborted", error });
   }
+  /**
+   * Pauses the run.
+   * @param {Doubt} doubt
+   */
+  diverge(doubt) {
+    const { key, reason, remedy } = this.unreached.earliest(doubt);
+    this.end({ type: "diverged", key, message: `${key} ${reason}: ${remedy}, and resume the run` });
+    return never();
+  }
   /** Called after each change of `busy`. */
   scheduleReview() {
     if (this.#isReviewDue || this.busy.size > 0 && this.waits.size === 0) return;
@@ -3929,12 +4212,37 @@ var Execution = class {
       if (!this.#isOver) this.#review().catch((error) => this.abort(error));
     });
   }
+  /** @param {Result} result */
+  #endWith(result) {
+    if (result.type === "threw") return this.end({ type: "threw", error: this.#explain(result.error) });
+    const lost = this.unreached.lostSignal({ isFinal: true });
+    if (lost) this.diverge(lost);
+    else this.end(result);
+  }
+  /**
+   * Says why a retry of the run has not repeated the failure that ends the function.
+   * @param {unknown} thrown
+   */
+  #explain(thrown) {
+    const error = this.keptFailures.length > 0 && findTaskError(thrown);
+    if (!error || Object.values(noVerdictOf(error)).some(Boolean)) return thrown;
+    const { code, retryable } = error;
+    const isKept = error instanceof StepError && this.keptFailures.includes(error.key);
+    const key = isKept ? error.key : this.keptFailures.at(-1);
+    const reason = `The retry has not repeated ${key}, because the function has recorded further steps after that failure`;
+    const message = `${error.message}. ${reason}: use \`orc runs rerun\`, which begins with an empty journal`;
+    if (isKept) return new StepError(error.key, { code, message });
+    const isReplaced = this.journal.lastEntries().every(({ earlier }) => earlier);
+    return isReplaced ? new TaskError(code, message, { retryable, cause: thrown }) : thrown;
+  }
   async #review() {
     if (this.busy.size > 0) return this.#watch();
     if (this.#isLingering) return;
     const time = this.#lingerTime();
     if (time > 0) return this.#linger(time);
-    this.end({ type: "parked", seen: this.journal.seen });
+    const lost = !this.host.isDry && this.unreached.lostSignal({ isFinal: false });
+    if (lost) this.diverge(lost);
+    else this.end({ type: "parked", seen: this.journal.seen });
   }
   async #watch() {
     if (this.#isWatching || this.host.isDry) return;
@@ -4171,7 +4479,6 @@ __name(defineFunction, "defineFunction");
 init_errors();
 
 // src/functions/testing/determinism.js
-var ALWAYS_MAX = 200;
 var SHOWN_LENGTH_MAX = 200;
 var Determinism = class {
   static {
@@ -4184,10 +4491,14 @@ var Determinism = class {
   #difference;
   /** The calls of the execution that is not dry. */
   #live = this.#trace();
-  #replayedSize = 0;
-  /** @param {{ body: FunctionBody, journal: MemoryJournal, task: () => AssignedTask, client?: Client }} subject */
+  /** The entries up to this number come from other code, which this version may leave out. */
+  #inherited;
+  /** The number of the last entry that a replay has had. */
+  #replayed;
+  /** @param {{ body: FunctionBody, journal: MemoryJournal, task: () => AssignedTask, client?: Client, quick?: boolean }} subject */
   constructor(subject) {
     this.#subject = subject;
+    this.#inherited = this.#replayed = subject.journal.length;
   }
   /** An execution that is not dry begins. */
   begin() {
@@ -4197,17 +4508,31 @@ var Determinism = class {
   observe(call) {
     this.#live.observe(call);
   }
-  async afterWrite() {
-    const size = this.#subject.journal.entries.length;
-    if (size > ALWAYS_MAX && size < this.#replayedSize * 1.1) return;
-    this.#replayedSize = size;
-    await this.#replay();
+  /** Replays the function as if it had been interrupted after each new entry. */
+  async afterEntries() {
+    const { journal, quick } = this.#subject;
+    const discarded = journal.length - journal.entries.length;
+    while (this.#replayed < journal.length) {
+      if (quick && journal.entries.length < 2 * (this.#replayed - discarded)) return;
+      this.#replayed = quick ? journal.length : this.#replayed + 1;
+      const { keys, outcome } = await this.#replay(this.#replayed);
+      if (outcome.type !== "returned" && outcome.type !== "threw") continue;
+      const entries = journal.entries.slice(0, this.#replayed - discarded).filter(({ key }) => !key.includes("]"));
+      const inherited = new Set(
+        entries.filter(({ number }) => number <= this.#inherited).map(({ key }) => key)
+      );
+      this.#requireCalls(
+        keys,
+        entries.map(({ key }) => key).filter((key) => !inherited.has(key))
+      );
+    }
   }
   /** @param {Outcome} outcome Of the execution that is not dry. */
   async judge(outcome) {
     if (this.#difference) fail(this.#difference);
     if (outcome.type === "aborted" && isNotDeterministic(outcome.error)) throw outcome.error;
     if (outcome.type === "aborted" || outcome.type === "diverged") return;
+    await this.afterEntries();
     if (outcome.type !== "parked" || outcome.seen === this.#subject.journal.length)
       await this.atRest(outcome);
   }
@@ -4216,11 +4541,21 @@ var Determinism = class {
    * @param {Outcome} [outcome] Absent before a restart.
    */
   async atRest(outcome) {
-    const { keys, outcome: replayed } = await this.#replay();
+    const { keys, outcome: replayed } = await this.#replay(this.#subject.journal.length);
     const live = this.#live.keys;
     const added = [...keys].find((key) => !live.has(key));
     if (added) fail(`a replay called ${added}, which the execution before it did not`);
     if (outcome?.type === "parked" && replayed.type === "parked") return;
+    this.#requireCalls(keys, [...live]);
+    if (!outcome || textOf(outcome) === textOf(replayed)) return;
+    const [first, second] = [outcome, replayed].map((each) => textOf(each).slice(0, SHOWN_LENGTH_MAX));
+    fail(`after ${[...live].at(-1) ?? "its start"}, the function ${first}, but a replay ${second}`);
+  }
+  /**
+   * @param {Set<string>} called By a replay.
+   * @param {string[]} expected
+   */
+  #requireCalls(called, expected) {
     const winners = new Map(
       this.#subject.journal.entries.filter(({ kind }) => kind === "race").map(({ key, value }) => [key, value])
     );
@@ -4228,20 +4563,14 @@ var Determinism = class {
       const winner = winners.get(prefix + segment2);
       return winner !== void 0 && position !== void 0 && position !== winner;
     }), "hasLost");
-    const missed = [...live].find((key) => !keys.has(key) && !hasLost(key));
+    const missed = expected.find((key) => !called.has(key) && !hasLost(key));
     if (missed) fail(`a replay did not call ${missed}`);
-    if (!outcome || textOf(outcome) === textOf(replayed)) return;
-    const [first, second] = [outcome, replayed].map((each) => textOf(each).slice(0, SHOWN_LENGTH_MAX));
-    fail(`after ${[...live].at(-1) ?? "its start"}, the function ${first}, but a replay ${second}`);
   }
-  async #replay() {
+  /** @param {number} length */
+  async #replay(length) {
     const { body, journal, task, client } = this.#subject;
     const { keys, observe } = this.#trace();
-    const { length } = journal;
-    const sync = /* @__PURE__ */ __name(async ({ after: after2 }) => {
-      const page = journal.read(after2);
-      return { ...page, entries: page.entries.filter(({ number }) => number <= length), length };
-    }, "sync");
+    const sync = /* @__PURE__ */ __name(async ({ after: after2 }) => journal.read(after2, length), "sync");
     const outcome = await dryRun(body, { task: task(), sync, observe }, { client });
     if (this.#difference) fail(this.#difference);
     return { keys, outcome };
@@ -4251,9 +4580,9 @@ var Determinism = class {
     const keys = /* @__PURE__ */ new Set();
     const counts = /* @__PURE__ */ new Map();
     const observe = /* @__PURE__ */ __name((call) => {
-      const { prefix, key, isKeyed: isKeyed2 } = call;
+      const { prefix, key, isKeyed } = call;
       keys.add(key);
-      if (!isKeyed2) {
+      if (!isKeyed) {
         const count = counts.get(prefix) ?? 0;
         counts.set(prefix, count + 1);
         this.#compare(`${prefix}${count}`, call);
@@ -4345,12 +4674,14 @@ var MemoryJournal = class {
   }
   /**
    * @param {number} after
+   * @param {number} [length] Leaves out the later entries.
    * @returns {JournalPage}
    */
-  read(after2) {
-    const start2 = Math.max(0, after2 - (this.length - this.entries.length));
-    const entries = copy(this.entries.slice(start2, start2 + PAGE_MAX));
-    return { entries, length: this.length, stopping: this.stopping };
+  read(after2, length = this.length) {
+    const discarded = this.length - this.entries.length;
+    const start2 = Math.max(0, after2 - discarded);
+    const entries = copy(this.entries.slice(start2, Math.min(start2 + PAGE_MAX, length - discarded)));
+    return { entries, length, stopping: this.stopping };
   }
   /**
    * @param {string} name
@@ -4734,10 +5065,10 @@ var FunctionTest = class {
     this.#isWriting = true;
     try {
       const restarts = request.entries?.some(isRestart);
-      if (restarts) await this.#determinism.atRest();
+      if (restarts) await this.#determinism.afterEntries().then(() => this.#determinism.atRest());
       const page = await this.#journal.sync(request);
       if (restarts) this.#determinism = this.#observe();
-      else await this.#determinism.afterWrite();
+      else await this.#determinism.afterEntries();
       return page;
     } finally {
       this.#isWriting = false;
@@ -4816,12 +5147,13 @@ var FunctionTest = class {
     return ["completed", "failed", "cancelled"].includes(this.status);
   }
   #observe() {
-    const { client } = this.#options;
+    const { client, quick } = this.#options;
     return new Determinism({
       body: this.#durable.body,
       journal: this.#journal,
       task: /* @__PURE__ */ __name(() => this.#task(), "task"),
-      client
+      client,
+      quick
     });
   }
 };

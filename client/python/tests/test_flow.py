@@ -32,14 +32,14 @@ from orc._testing.host import MemoryHost
 from orc.testing import FunctionRun
 
 
-def start(body, input=None, *, calls=None, budget=None, **options):
+def start(body, input=None, *, calls=None, budget=None, quick=False, **options):
     """Runs `body(flow)` as a function."""
 
     @function("tested", calls={name: {"run": "true"} for name in calls or ()}, **options)
     async def tested(_, flow):
         return await body(flow)
 
-    return FunctionRun(tested, input, calls=calls, budget=budget)
+    return FunctionRun(tested, input, calls=calls, budget=budget, quick=quick)
 
 
 def trail(run):
@@ -222,7 +222,7 @@ def test_a_map_has_at_most_its_limit_of_branches():
 
 def test_a_fan_out_beyond_one_write_and_beyond_the_open_waits(monkeypatch):
     monkeypatch.setattr(memory, "WAITS_MAX", 299)
-    run = start(lambda flow: flow.map("all", range(300), lambda branch, _: branch.call("go")), calls={"go": str})
+    run = start(lambda flow: flow.map("all", range(300), lambda one, _: one.call("go")), calls={"go": str}, quick=True)
     with pytest.raises(StepError, match="LIMIT_EXCEEDED: all#0/299/go#0"):
         run.result()
 

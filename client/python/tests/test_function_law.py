@@ -88,7 +88,6 @@ class World:
     def retry(self):
         self.journal.retry()
         self.was_retried = True
-        self.sent.clear()
 
 
 class FaultyHost(MemoryHost):

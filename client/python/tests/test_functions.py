@@ -271,7 +271,7 @@ def test_the_check_finds_the_runs_that_changed_code_would_pause(orc, node, conne
         (run.id, None, "the code raises ZeroDivisionError: division by zero"),
     ]
     [renamed] = client.runs.check_replay([version(name, 1, executed, "bill")])
-    assert renamed.reason == "charge#0 has had its effects, which the new step bill#0 repeats if it replaces it"
+    assert renamed.reason == "charge#0 has had its effects and is not reached, so the new bill#0 might repeat them"
     with Worker([new]):
         run.signal("go")
         until(lambda: run.get().status == "paused")

@@ -5,7 +5,7 @@
 //!
 //! | a branch is | while |
 //! |---|---|
-//! | running | it executes the program's code, or waits for the answer to its write |
+//! | running | it executes the program's code, or waits for the answer to its write or for the end of a doubt |
 //! | waiting | its last entry is `waiting` |
 //! | held | the execution is halted, and the branch would begin new work. It never continues |
 //!
@@ -116,6 +116,7 @@ pub(super) async fn execute(
         if let Some(newer) = engine.replay.lock().restart.take() {
             (restart, input) = newer;
         }
+        engine.replay.lock().begin_execution();
         let mut function = match body(Flow::root(engine.clone(), restart), &input) {
             Ok(function) => function,
             Err(error) if engine.replay.lock().read == 0 => return Exit::Returned(Err(error)),
@@ -128,9 +129,7 @@ pub(super) async fn execute(
         let exit = poll_fn(|context| {
             loop {
                 if let Poll::Ready(result) = function.poll_unpin(context) {
-                    return Poll::Ready(Some(
-                        engine.replay.lock().halt.take().unwrap_or(Exit::Returned(result)),
-                    ));
+                    return Poll::Ready(Some(engine.replay.lock().exit_with(result)));
                 }
                 match ready!(link.poll(context)) {
                     Progress::Read => {}
@@ -223,7 +222,8 @@ impl Link<'_> {
                 return Some(Progress::Ended(exit));
             }
             let Some(length) = self.linger(&replay) else {
-                return Some(Progress::Ended(Exit::Parked { seen: replay.read }));
+                let parked = Exit::Parked { seen: replay.read };
+                return Some(Progress::Ended(replay.lost_signal(false).unwrap_or(parked)));
             };
             self.begin_read(Purpose::Linger(length), replay.read);
         } else if replay.has_open_waits() {

@@ -17,6 +17,10 @@ use crate::wire::questions::{Question, QuestionAnswer};
 use crate::wire::{Raw, codes};
 use crate::{TaskCtx, TaskError, json};
 
+/// New work that is in doubt looks again at this interval, and gives code outside calls 5 s to reach the recorded call.
+const DOUBT_INTERVAL: Duration = Duration::from_millis(50);
+const DOUBT_LOOKS_MAX: u32 = 100;
+
 /// Records the steps and waits of a [`Function`](super::Function), or of one of its branches.
 ///
 /// Code outside steps runs again in each execution, and must make the same calls with the same arguments. Await each
@@ -35,6 +39,16 @@ pub struct Flow {
     pub(super) has_seen_cancel: bool,
     /// The key of the call that has begun and not ended.
     pub(super) open_call: Option<String>,
+}
+
+/// What must hold before a call begins new work.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Care {
+    Plain,
+    /// Older code could not ignore the work after a rollback, so no new work may be in doubt.
+    Guarded,
+    /// The work also happens in a branch that has yet to return its cancellation.
+    IgnoresCancel,
 }
 
 /// JSON that the program has supplied.
@@ -188,7 +202,6 @@ impl Flow {
     pub(super) fn check_last_call(&mut self) {
         self.check_open_call();
         self.engine.host.trace(self.restart, &self.keys.prefix, None);
-        self.engine.replay.lock().check_signals(|signals| signals.end_branch(&self.keys.prefix));
     }
 
     /// A replay would not drop the call at the same moment, and could take another path.
@@ -202,7 +215,8 @@ impl Flow {
 
     /// Writes `entry` unless its key is recorded, and returns the entry that ends the call.
     async fn wait(&mut self, entry: NewEntry) -> Result<JournalEntry, TaskError> {
-        let mut last = match self.recorded_or_cancelled(&entry).await {
+        let care = if entry.state == EntryState::Waiting { Care::Guarded } else { Care::Plain };
+        let mut last = match self.recorded_or_cancelled(&entry, care).await {
             Some(last) => last,
             None => self.write(entry).await,
         };
@@ -214,18 +228,34 @@ impl Flow {
     }
 
     /// Returns the last entry of a call, or `None` if the call should now do its work.
-    pub(super) async fn recorded_or_cancelled(&self, call: &NewEntry) -> Option<JournalEntry> {
+    pub(super) async fn recorded_or_cancelled(&self, call: &NewEntry, care: Care) -> Option<JournalEntry> {
         if let Some(last) = self.recorded(&call.key, &call.kind, &call.digest).await {
             return Some(last);
         }
-        if call.state == EntryState::Waiting {
-            self.engine.replay.lock().check_signals(|signals| signals.begin_wait(&self.keys.prefix, call));
+        let is_guarded = care == Care::Guarded && self.pending_cancel().is_none();
+        if let Some(divergence) = self.certain_divergence(call, is_guarded) {
+            return self.halt(divergence).await;
         }
-        self.await_turn().await;
-        let reason = self.engine.replay.lock().stopping.clone().filter(|_| !self.has_seen_cancel)?;
+        self.await_turn(is_guarded).await;
+        let reason = self.pending_cancel().filter(|_| care != Care::IgnoresCancel)?;
         let mut entry = NewEntry::new(&call.key, call.kind.clone(), EntryState::Cancelled);
         (entry.digest, entry.error) = (call.digest.clone(), Some(TaskError::cancelled(reason).into_body()));
         Some(self.write(entry).await)
+    }
+
+    fn pending_cancel(&self) -> Option<String> {
+        self.engine.replay.lock().stopping.clone().filter(|_| !self.has_seen_cancel)
+    }
+
+    /// Notes new work, and returns the divergence that no other branch can avert.
+    fn certain_divergence(&self, call: &NewEntry, is_guarded: bool) -> Option<Exit> {
+        let mut replay = self.engine.replay.lock();
+        if call.kind == EntryKind::Restart {
+            return replay.lost_signal(true);
+        }
+        let is_stopping = replay.stopping.is_some();
+        let doubt = is_guarded.then(|| replay.unreached.begin(call, is_stopping)).flatten()?;
+        (!doubt.may_end).then_some(doubt.divergence)
     }
 
     pub(super) async fn recorded(&self, key: &str, kind: &EntryKind, digest: &str) -> Option<JournalEntry> {
@@ -241,7 +271,7 @@ impl Flow {
 
     /// Returns if the branch may begin new work. The other branches replay first, because one of them may diverge or
     /// win a race.
-    pub(super) async fn await_turn(&self) {
+    pub(super) async fn await_turn(&self, is_guarded: bool) {
         let mut yields = !self.keys.prefix.is_empty();
         poll_fn(|context| match std::mem::take(&mut yields) {
             true => {
@@ -251,15 +281,42 @@ impl Flow {
             false => Poll::Ready(()),
         })
         .await;
+        if is_guarded {
+            self.outlast_doubts().await;
+        }
         let Engine { host, ctx, replay, .. } = &*self.engine;
         if host.is_read_only() || ctx.is_cancelled() || replay.lock().halt.is_some() {
             self.halt(Exit::Stopped).await
         }
     }
 
+    /// Returns when no new work is in doubt, or the execution is halted. It diverges if the branches have gone as far as
+    /// they can before that.
+    async fn outlast_doubts(&self) {
+        self.engine.replay.lock().doubting_count += 1;
+        let _count = OnDrop(|| self.engine.replay.lock().doubting_count -= 1);
+        let mut stray_count = 0;
+        while self.is_in_doubt(&mut stray_count) {
+            tokio::time::sleep(DOUBT_INTERVAL).await;
+        }
+    }
+
+    fn is_in_doubt(&self, stray_count: &mut u32) -> bool {
+        let mut replay = self.engine.replay.lock();
+        let is_stopping = replay.stopping.is_some();
+        let Some(doubt) = replay.unreached.doubt(is_stopping) else { return false };
+        if !doubt.may_end || !(replay.is_working() || replay.strays()) {
+            replay.halt_with(doubt.divergence);
+            return false;
+        }
+        *stray_count = if replay.strays() { *stray_count + 1 } else { 0 };
+        replay.unreached.trusts_branches |= *stray_count > DOUBT_LOOKS_MAX;
+        true
+    }
+
     /// Writes the first entry of a call, and returns the last entry with its key in the answer.
     pub(super) async fn write(&self, mut entry: NewEntry) -> JournalEntry {
-        entry.begun_after = self.engine.replay.lock().read;
+        entry.begun_after = self.engine.replay.lock().begun_after(&entry.key);
         self.write_begun(entry).await
     }
 
@@ -296,11 +353,17 @@ impl Flow {
         };
         (self.open_call, self.last_result) = (None, self.last_result.max(last.number));
         self.has_seen_cancel |= last.state == EntryState::Cancelled;
+        let mut replay = self.engine.replay.lock();
+        replay.unreached.read(&last);
         let Some(code) = code else { return Ok(last) };
-        Err(match last.error {
+        let error = match last.error {
             Some(error) => TaskError::permanent(error.code, error.message),
             None => TaskError::permanent(code, format!("{} is {}", last.key, last.state)),
-        })
+        };
+        if last.earlier {
+            replay.kept_failures.push((last.key, error.clone()));
+        }
+        Err(error)
     }
 
     /// Reads the value of an entry. Only changed code can repair a wrong type, so the function does not see it.
@@ -330,7 +393,7 @@ fn hold(engine: &Engine, exit: Exit) -> impl Drop {
     OnDrop(|| engine.replay.lock().held_count -= 1)
 }
 
-struct OnDrop<F: FnMut()>(F);
+pub(super) struct OnDrop<F: FnMut()>(pub(super) F);
 
 impl<F: FnMut()> Drop for OnDrop<F> {
     fn drop(&mut self) {

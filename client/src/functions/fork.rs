@@ -191,7 +191,7 @@ impl Fork<'_> {
         parent.recorded(&key, &EntryKind::from("all"), "").await;
         let mut running =
             Running::new(parent, &key, &keys, branches.into_iter().enumerate().collect(), limit);
-        running.announce(false);
+        running.set_aside_beyond_limit();
         poll_fn(|context| running.poll_until(context, |running| running.active.is_empty())).await;
         let mut ended = running.into_ended();
         ended.sort_by_key(|branch| branch.position);
@@ -207,6 +207,7 @@ impl Fork<'_> {
             return Err(misused(format!("the race {name} has no branch")));
         }
         let key = parent.begin(name, None, "")?;
+        let branch_count = branches.len();
         let mut branches: Vec<_> = branches.into_iter().enumerate().collect();
         let mut recorded = None;
         if let Some(entry) = parent.recorded(&key, &EntryKind::Race, "").await {
@@ -218,7 +219,6 @@ impl Fork<'_> {
             recorded = Some(entry);
         }
         let mut running = Running::new(parent, &key, &[], branches, usize::MAX);
-        running.announce(recorded.is_none());
         poll_fn(|context| running.poll_until(context, |running| !running.ended.is_empty())).await;
         let winner =
             running.into_ended().into_iter().min_by_key(|branch| (branch.last_result, branch.position));
@@ -227,7 +227,10 @@ impl Fork<'_> {
             Some(entry) => entry,
             None => {
                 parent.engine.replay.lock().discard_below(&key);
-                parent.await_turn().await;
+                for loser in (0..branch_count).filter(|position| *position != winner.position) {
+                    parent.engine.replay.lock().unreached.forget(&format!("{key}/{loser}/"));
+                }
+                parent.await_turn(true).await;
                 let mut entry = NewEntry::new(key, EntryKind::Race, EntryState::Completed);
                 entry.value = raw(&winner.position).ok();
                 parent.write(entry).await
@@ -306,11 +309,17 @@ impl<'a, 'p> Running<'a, 'p> {
         }
     }
 
-    fn announce(&self, is_racing: bool) {
-        let signals = &mut self.parent.engine.replay.lock().signals;
-        for (position, _) in self.unstarted.as_slice() {
-            signals.expect_branch(format!("{}/{}/", self.fork, self.segment(*position)), is_racing);
-        }
+    fn set_aside_beyond_limit(&self) {
+        self.unstarted
+            .as_slice()
+            .iter()
+            .skip(self.limit)
+            .for_each(|(position, _)| self.set_aside(*position, true));
+    }
+
+    fn set_aside(&self, position: usize, is_aside: bool) {
+        let prefix = format!("{}/{}/", self.fork, self.segment(position));
+        self.parent.engine.replay.lock().unreached.set_aside(&prefix, is_aside);
     }
 
     fn segment(&self, position: usize) -> String {
@@ -324,6 +333,9 @@ impl<'a, 'p> Running<'a, 'p> {
         while self.active.len() < self.limit
             && let Some((position, branch)) = self.unstarted.next()
         {
+            if position >= self.limit {
+                self.set_aside(position, false);
+            }
             let segment = self.segment(position);
             let waker = Waker::from(Arc::new(BranchWaker(position, self.woken.clone())));
             self.active.insert(position, (waker, branch(self.parent.branch(self.fork, &segment))));

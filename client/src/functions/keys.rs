@@ -48,6 +48,21 @@ impl Keys {
     }
 }
 
+/// The prefix of each branch on the path of a key, with the fork or call that follows it.
+pub(super) fn levels(key: &str) -> impl Iterator<Item = (&str, &str)> {
+    let with_prefix = key.split('/').scan(0, |start, segment| {
+        let prefix = &key[..*start];
+        *start += segment.len() + 1;
+        Some((prefix, segment))
+    });
+    with_prefix.step_by(2)
+}
+
+/// The key of each fork above a call, with the position of the call's branch.
+pub(super) fn forks_above(key: &str) -> impl Iterator<Item = (&str, &str)> {
+    levels(key).skip(1).filter_map(|(prefix, _)| prefix.strip_suffix('/')?.rsplit_once('/'))
+}
+
 /// Writes an explicit key as part of a segment.
 pub(super) fn bracket(explicit: &str) -> String {
     format!("[{}]", escape(explicit))

@@ -39,12 +39,12 @@ mod fork;
 mod keys;
 mod replay;
 mod retry;
-mod signals;
 mod spend;
 mod step;
 pub mod testing;
 #[cfg(test)]
 mod tests;
+mod unreached;
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -121,7 +121,8 @@ impl<In, Out> Function<In, Out> {
         Out: Serialize + 'static,
     {
         let body: Body = Arc::new(move |mut flow, input| {
-            let (body, input) = (body.clone(), decode_input(input)?);
+            let (body, input) =
+                (body.clone(), decode_input(input).map_err(|error| flow.ctx().pass_on(error))?);
             Ok(Box::pin(async move {
                 let output = body.begin(&mut flow, input).await;
                 flow.check_last_call();

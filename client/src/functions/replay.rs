@@ -4,9 +4,11 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::task::Waker;
 
 use super::engine::Exit;
+use super::keys::forks_above;
 use super::retry::EarlierWork;
-use super::signals::Signals;
 use super::spend;
+use super::unreached::Unreached;
+use crate::TaskError;
 use crate::wire::journal::{EntryKind, EntryState, JournalEntry, JournalPage, NewEntry, WRITTEN_MAX};
 use crate::wire::{Raw, Timestamp, raw};
 
@@ -36,7 +38,17 @@ pub(super) struct Replay {
     pub(super) extra_branch_count: usize,
     /// The branches that will not continue in this execution.
     pub(super) held_count: usize,
-    pub(super) signals: Signals,
+    /// The branches that wait for the end of a doubt.
+    pub(super) doubting_count: usize,
+    /// The branches that execute the code of a step.
+    pub(super) step_count: usize,
+    pub(super) unreached: Unreached,
+    /// The failures of an earlier run that the function has read, by their keys.
+    pub(super) kept_failures: Vec<(String, TaskError)>,
+    /// Whether this run has an entry of its own.
+    has_advanced: bool,
+    /// The number of the `started` or `waiting` entry of each step with effects, call and wait for a signal.
+    begun: HashMap<String, u32>,
     /// The last entry of each key, until its call takes it.
     entries: HashMap<String, JournalEntry>,
     /// The keys and numbers of the `waiting` entries that no race has dropped.
@@ -81,7 +93,6 @@ impl Replay {
             (EntryKind::Restart, EntryState::Completed) => return self.begin_anew(entry),
             (EntryKind::Race, EntryState::Completed) => {
                 for wait in self.lost_waits(&entry.key, entry.value.as_ref()) {
-                    self.signals.forget(&wait.0);
                     self.waits.remove(&wait);
                 }
             }
@@ -89,7 +100,12 @@ impl Replay {
             _ => self.spend_total = self.spend_total.max(spend::total_in(&entry)),
         }
         self.earlier.add(&entry);
-        self.signals.add(&entry);
+        self.has_advanced = !entry.earlier;
+        if let (_, EntryState::Started) | (EntryKind::Call | EntryKind::Signal, EntryState::Waiting) =
+            (&entry.kind, &entry.state)
+        {
+            self.begun.insert(entry.key.clone(), entry.number);
+        }
         if let Some(waiter) = self.remove_waiter(&entry.key) {
             waiter.waker.wake();
         }
@@ -97,9 +113,28 @@ impl Replay {
     }
 
     fn begin_anew(&mut self, restart: JournalEntry) {
-        (self.entries, self.waits, self.earlier, self.signals, self.entry_count) = Default::default();
+        (self.entries, self.waits, self.earlier, self.begun, self.entry_count) = Default::default();
         let input = restart.value.unwrap_or_default();
         self.restart = Some((restart.number, input));
+    }
+
+    /// Must be called before the first call of an execution.
+    pub(super) fn begin_execution(&mut self) {
+        let recorded = |key: &str| self.entries.get(key).filter(|entry| !self.earlier.repeats(entry));
+        let has_lost = |(fork, position): (&str, &str)| {
+            recorded(fork).and_then(|race| race.value.as_ref()).is_some_and(|winner| winner.get() != position)
+        };
+        let is_claim = |entry: &JournalEntry| {
+            !forks_above(&entry.key).any(has_lost)
+                && (entry.kind != EntryKind::Signal
+                    || matches!(entry.state, EntryState::Waiting | EntryState::Completed))
+        };
+        let begun = self.begun.iter().filter_map(|(key, number)| Some((*number, recorded(key)?)));
+        let mut claims = Vec::from_iter(begun.filter(|(_, entry)| is_claim(entry)));
+        claims.sort_unstable_by_key(|(number, _)| *number);
+        let races = self.entries.values().filter(|entry| entry.kind == EntryKind::Race && !entry.earlier);
+        self.unreached = Unreached::new(&claims, races.map(|race| race.key.clone()).collect());
+        self.kept_failures.clear();
     }
 
     /// The `waiting` entries below a race, except those of its winner.
@@ -112,19 +147,48 @@ impl Replay {
 
     /// The entry with which a call begins, unless the call counts as unrecorded.
     pub(super) fn take_recorded(&mut self, key: &str) -> Option<JournalEntry> {
-        self.signals.reach(key);
-        self.take(key).filter(|entry| !self.earlier.repeats(entry))
+        self.take(key)
+            .filter(|entry| !self.earlier.repeats(entry))
+            .inspect(|entry| self.unreached.reach(entry))
     }
 
     pub(super) fn take(&mut self, key: &str) -> Option<JournalEntry> {
         self.entries.remove(key)
     }
 
-    /// Halts the execution if `find` reports a lost signal. A function that cleans up may leave signals behind.
-    pub(super) fn check_signals(&mut self, find: impl FnOnce(&mut Signals) -> Option<Exit>) {
-        if let Some(exit) = find(&mut self.signals).filter(|_| self.stopping.is_none()) {
-            self.halt_with(exit);
+    /// The `begunAfter` of a new call.
+    pub(super) fn begun_after(&mut self, key: &str) -> u32 {
+        self.unreached.begun_after(key).filter(|_| self.stopping.is_none()).unwrap_or(self.read)
+    }
+
+    /// See [`Unreached::lost_signal`]. A function that cleans up may leave signals behind.
+    pub(super) fn lost_signal(&self, is_final: bool) -> Option<Exit> {
+        let has_signal =
+            |key: &str| self.entries.get(key).is_some_and(|last| last.state == EntryState::Completed);
+        self.unreached.lost_signal(is_final, has_signal).filter(|_| self.stopping.is_none())
+    }
+
+    /// How the execution ends after the function has returned.
+    pub(super) fn exit_with(&mut self, result: Result<Raw, TaskError>) -> Exit {
+        self.halt.take().unwrap_or_else(|| match result {
+            Ok(value) => self.lost_signal(true).unwrap_or(Exit::Returned(Ok(value))),
+            Err(error) => Exit::Returned(Err(self.explain(error))),
+        })
+    }
+
+    /// Says why a retry of the run has not repeated the failure that ends the function.
+    fn explain(&self, mut error: TaskError) -> TaskError {
+        let same = self.kept_failures.iter().find(|(_, kept)| *kept == error);
+        // The function has replaced the failure with an error of its own, unless this run has got further.
+        let replaced = self.kept_failures.last().filter(|_| !self.has_advanced && !error.is_parked());
+        if let Some((key, _)) = same.or(replaced) {
+            error.message = format!(
+                "{}. The retry has not repeated {key}, because the function has recorded further steps after \
+                 that failure: use `orc runs rerun`, which begins with an empty journal",
+                error.message
+            );
         }
+        error
     }
 
     /// Keeps the first reason that is more than a stop.
@@ -153,6 +217,17 @@ impl Replay {
     /// Whether only the cluster can make the function continue.
     pub(super) fn is_idle(&self) -> bool {
         self.open_count + self.held_count > self.extra_branch_count
+    }
+
+    /// Whether a step runs or a write is due, so a branch will continue by itself.
+    pub(super) fn is_working(&self) -> bool {
+        self.step_count > 0 || self.waiters.len() > self.open_count
+    }
+
+    /// Whether a branch awaits something unrecorded, such as a lock of another branch.
+    pub(super) fn strays(&self) -> bool {
+        self.waiters.len() + self.step_count + self.held_count + self.doubting_count
+            <= self.extra_branch_count
     }
 
     pub(super) fn may_continue_by(&self, time: Timestamp) -> bool {

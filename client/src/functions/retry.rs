@@ -1,14 +1,23 @@
 //! Decides which entries of an earlier run count in its retry. A retry repeats the failure that has ended the function,
 //! but no failure that the function has handled with further recorded work.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
+use super::keys::{forks_above, levels};
 use crate::wire::journal::{EntryKind, EntryState, JournalEntry};
 
-/// For each branch, the two calls below which an `earlier` entry has the highest `begunAfter`, highest first. Two are
-/// enough to find the highest one outside any given fork.
 #[derive(Default)]
-pub(super) struct EarlierWork(HashMap<String, [Latest; 2]>);
+pub(super) struct EarlierWork {
+    /// For each branch, the two calls below which an `earlier` entry has the highest `begunAfter`, highest first. Two
+    /// are enough to find the highest one outside any given fork.
+    latest: HashMap<String, [Latest; 2]>,
+    /// For each fork, the branches with a cancelled call.
+    cancelled: HashMap<String, HashSet<String>>,
+    /// For each fork, the branches that have taken a signal.
+    signalled: HashMap<String, HashSet<String>>,
+    /// The numbers of the races that a cancel has decided.
+    cancelled_races: HashSet<u32>,
+}
 
 #[derive(Default)]
 struct Latest {
@@ -18,11 +27,20 @@ struct Latest {
 
 impl EarlierWork {
     pub(super) fn add(&mut self, entry: &JournalEntry) {
-        if !entry.earlier || entry.kind == EntryKind::Race {
-            return;
+        let branches = match (&entry.kind, &entry.state) {
+            _ if !entry.earlier => return,
+            (EntryKind::Race, _) => return self.add_race(entry),
+            (_, EntryState::Cancelled) => Some(&mut self.cancelled),
+            (EntryKind::Signal, EntryState::Completed) => Some(&mut self.signalled),
+            _ => None,
+        };
+        if let Some(branches) = branches {
+            for (fork, position) in forks_above(&entry.key) {
+                branches.entry(fork.to_owned()).or_default().insert(position.to_owned());
+            }
         }
         for (branch, segment) in levels(&entry.key) {
-            let latest = self.0.entry(branch.to_owned()).or_default();
+            let latest = self.latest.entry(branch.to_owned()).or_default();
             let place = usize::from(latest[0].segment != segment);
             if entry.begun_after > latest[place].begun_after {
                 latest[place] = Latest { segment: segment.to_owned(), begun_after: entry.begun_after };
@@ -33,32 +51,32 @@ impl EarlierWork {
         }
     }
 
+    fn add_race(&mut self, race: &JournalEntry) {
+        let winner = race.value.as_ref().map_or("", |position| position.get());
+        // A signal that a loser has returned to the run would arrive twice.
+        if self.cancelled.get(&race.key).is_some_and(|branches| branches.contains(winner))
+            && self.signalled.get(&race.key).into_iter().flatten().all(|position| position == winner)
+        {
+            self.cancelled_races.insert(race.number);
+        }
+    }
+
     /// Whether the call with this last entry is done again.
     pub(super) fn repeats(&self, last: &JournalEntry) -> bool {
         last.earlier
             && match last.state {
                 EntryState::Waiting => true,
                 EntryState::Failed | EntryState::Cancelled => !self.has_dependent(last),
-                _ => false,
+                _ => self.cancelled_races.contains(&last.number) && !self.has_dependent(last),
             }
     }
 
     fn has_dependent(&self, failure: &JournalEntry) -> bool {
         levels(&failure.key).any(|(branch, segment)| {
-            let mut latest = self.0.get(branch).into_iter().flatten();
+            let mut latest = self.latest.get(branch).into_iter().flatten();
             latest.any(|call| call.segment != segment && call.begun_after >= failure.number)
         })
     }
-}
-
-/// The prefix of each branch on the path of a key, with the fork or call that follows it.
-fn levels(key: &str) -> impl Iterator<Item = (&str, &str)> {
-    let with_prefix = key.split('/').scan(0, |start, segment| {
-        let prefix = &key[..*start];
-        *start += segment.len() + 1;
-        Some((prefix, segment))
-    });
-    with_prefix.step_by(2)
 }
 
 #[cfg(test)]

@@ -30,8 +30,9 @@ impl Flow {
             return Err(misused(format!("spend needs an amount from 0 to {USD_MAX}, not {usd}")));
         }
         let engine = self.engine.clone();
-        let total = self.step("spend", usd, |usd| add(&engine, usd)).await?;
-        self.step("budget", total.step_total_usd, |total| charge(&engine, total)).await
+        // The money is gone, so a cancellation waits for the next call.
+        let total = self.step("spend", usd, |usd| add(&engine, usd)).ignoring_cancel().await?;
+        self.step("budget", total.step_total_usd, |total| charge(&engine, total)).ignoring_cancel().await
     }
 }
 

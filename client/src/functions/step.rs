@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::engine::Exit;
-use super::flow::{Encoded, arguments, too_large};
+use super::flow::{Care, Encoded, OnDrop, arguments, too_large};
 use super::keys::digest;
 use super::{Flow, RESULT_TOO_LARGE};
 use crate::wire::journal::{EntryKind, EntryState, JournalEntry, NewEntry};
@@ -35,6 +35,7 @@ struct Plan<'a> {
     name: &'a str,
     key: Option<String>,
     has_effects: bool,
+    ignores_cancel: bool,
     attempts: Option<u32>,
     pause_first: Duration,
     arguments: Encoded,
@@ -92,6 +93,11 @@ impl<T> Step<'_, T> {
         self.plan.key = Some(key.into());
         self
     }
+
+    pub(super) fn ignoring_cancel(mut self) -> Self {
+        self.plan.ignores_cancel = true;
+        self
+    }
 }
 
 impl<'a, T: DeserializeOwned + 'a> IntoFuture for Step<'a, T> {
@@ -113,6 +119,7 @@ impl<'a> Plan<'a> {
             name,
             key: None,
             has_effects: false,
+            ignores_cancel: false,
             attempts: None,
             pause_first: PAUSE_FIRST,
             arguments,
@@ -126,9 +133,14 @@ impl<'a> Plan<'a> {
         let key = flow.begin(self.name, self.key.as_deref(), &digest)?;
         let mut entry = NewEntry::new(key, EntryKind::Step, EntryState::Started);
         entry.digest = digest;
-        let last = match flow.recorded_or_cancelled(&entry).await {
+        let care = match (self.has_effects, self.ignores_cancel) {
+            (true, _) => Care::Guarded,
+            (false, true) => Care::IgnoresCancel,
+            (false, false) => Care::Plain,
+        };
+        let last = match flow.recorded_or_cancelled(&entry, care).await {
             Some(last) if last.state == EntryState::Started => {
-                flow.await_turn().await;
+                flow.await_turn(false).await;
                 let message = format!("the step {} was interrupted, and may have taken effect", entry.key);
                 entry.begun_after = last.begun_after;
                 flow.write_begun(ended(entry, Err(TaskError::permanent(codes::OUTCOME_UNKNOWN, message))))
@@ -141,7 +153,7 @@ impl<'a> Plan<'a> {
     }
 
     async fn execute(&mut self, flow: &Flow, mut entry: NewEntry) -> JournalEntry {
-        entry.begun_after = flow.engine.replay.lock().read;
+        entry.begun_after = flow.engine.replay.lock().begun_after(&entry.key);
         if self.has_effects {
             let started = flow.write_begun(entry.clone()).await;
             if started.state != EntryState::Started {
@@ -155,7 +167,9 @@ impl<'a> Plan<'a> {
     async fn try_work(&mut self, flow: &Flow) -> Result<Encoded, TaskError> {
         let mut attempts_left = self.attempts.unwrap_or(if self.has_effects { 1 } else { ATTEMPTS });
         let mut pause = self.pause_first;
-        loop {
+        flow.engine.replay.lock().step_count += 1;
+        let running = OnDrop(|| flow.engine.replay.lock().step_count -= 1);
+        let exit = loop {
             let work = &mut self.work;
             let tried = AssertUnwindSafe(async move { work().await }).catch_unwind().await;
             let error = match tried.unwrap_or_else(|panic| Err(panicked(panic.as_ref()))) {
@@ -164,9 +178,9 @@ impl<'a> Plan<'a> {
             };
             // Neither error is a verdict on the step, so neither is recorded.
             if flow.ctx().is_cancelled() {
-                return flow.halt(Exit::Stopped).await;
+                break Exit::Stopped;
             } else if error.is_parked() {
-                return flow.halt(Exit::Aborted(error)).await;
+                break Exit::Aborted(error);
             }
             attempts_left = attempts_left.saturating_sub(1);
             if !error.retryable || attempts_left == 0 {
@@ -174,11 +188,13 @@ impl<'a> Plan<'a> {
             }
             tokio::select! {
                 biased;
-                () = flow.ctx().cancelled() => return flow.halt(Exit::Stopped).await,
+                () = flow.ctx().cancelled() => break Exit::Stopped,
                 () = flow.engine.host.pause(error.retry_after.unwrap_or(pause)) => {}
             }
             pause = pause.saturating_mul(2).min(PAUSE_MAX.max(self.pause_first));
-        }
+        };
+        drop(running);
+        flow.halt(exit).await
     }
 }
 

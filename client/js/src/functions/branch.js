@@ -1,5 +1,6 @@
 // One branch of a function: it gives its calls their keys, and replays or records them.
 
+import { sleep } from '../time.js';
 import { nextTurn } from '../worker/turns.js';
 import { KEY_BYTES_MAX } from './entries.js';
 import { prefixOf, segmentOf } from './keys.js';
@@ -9,6 +10,8 @@ import { exceeds, finalError, misuse, StepError } from './values.js';
 /** @import { Execution } from './execution.js' */
 
 const WAITS = new Set(['sleep', 'signal', 'call', 'ask']);
+/** New work that is in doubt looks again at this interval, and gives code outside calls 5 s to reach the recorded call. */
+export const DOUBTS = { interval: 50, looksMax: 100 };
 
 /**
  * @typedef {object} Call
@@ -16,6 +19,7 @@ const WAITS = new Set(['sleep', 'signal', 'call', 'ask']);
  * @property {EntryKind | 'fork'} kind A fork of `all` or `map` has no entry.
  * @property {string} [key] The explicit key.
  * @property {string} [digest]
+ * @property {boolean} [hasEffects]
  * @property {boolean} [ignoresStop] The call also happens in a function that has yet to throw its cancellation.
  */
 
@@ -43,6 +47,8 @@ export class Branch {
   #open = new Map();
   /** How many open calls await a step, a write or a turn. */
   #workCount = 0;
+  /** How many of those wait for the end of a doubt. */
+  #heldCount = 0;
   /** @type {Set<JournalEntry>} */
   #waits = new Set();
   #hasEnded = false;
@@ -84,12 +90,11 @@ export class Branch {
     } catch (error) {
       result = { type: 'threw', error };
       if (this.#open.size > 0 || this.#used.size > 0) await this.#finishCalls();
+      this.execution.unreached.forget(this.prefix, { keyedOnly: true });
     }
     const [open] = this.#open.keys();
     if (open)
       this.refuse(`the code returned before ${open} had ended: await each call, or use \`flow.race\``);
-    const moved = !this.isStopped && this.execution.signals.endBranch(this.prefix);
-    if (moved) this.execution.end(moved);
     if (this.isStopped) return never();
     this.#hasEnded = true;
     this.#update();
@@ -133,11 +138,15 @@ export class Branch {
     if (!this.isStopped) this.execution.host.observe?.({ prefix: this.prefix, key, kind, digest, isKeyed });
     this.#check(key, call, entry);
     if (this.isStopped) return never();
-    if (kind === 'signal') this.execution.signals.reach(key);
+    if (entry) this.execution.unreached.reach(entry);
     this.#open.set(key, isKeyed);
     this.#update();
     try {
       return await act(key, entry);
+    } catch (error) {
+      if (isKeyed && !(error instanceof StepError))
+        this.execution.unreached.forget(this.prefix, { keyedOnly: true });
+      throw error;
     } finally {
       if (this.isStopped) await never();
       this.#open.delete(key);
@@ -172,6 +181,8 @@ export class Branch {
     const { number, key, state, error } = entry;
     this.lastResult = Math.max(this.lastResult, number);
     this.hasThrown ||= state === 'cancelled';
+    this.execution.unreached.read(entry);
+    if (entry.earlier && (state === 'failed' || state === 'cancelled')) this.execution.keptFailures.push(key);
     if (state === 'cancelled')
       throw new StepError(key, { message: 'cancelled', ...error, code: 'CANCELLED' });
     if (state === 'completed' || state === 'timedOut') return entry;
@@ -226,6 +237,25 @@ export class Branch {
       if (branch.isLosing) await never();
   }
 
+  /** Resolves when no new work is in doubt. Diverges if the branches have gone as far as they can before that. */
+  async outlastDoubts() {
+    const { execution } = this;
+    const { busy, unreached } = execution;
+    let [strayCount, quietCount] = [0, 0];
+    for (let doubt = unreached.doubt(); doubt; doubt = unreached.doubt()) {
+      // A branch without an open call awaits something unrecorded, such as a lock of this branch.
+      const strays = doubt.overlap === 'branch' && busy.values().some((branch) => branch.#open.size === 0);
+      const works = busy.values().some((branch) => branch.#workCount > branch.#heldCount);
+      strayCount = strays ? strayCount + 1 : 0;
+      quietCount = strays || works ? 0 : quietCount + 1;
+      unreached.trustsBranches ||= strayCount > DOUBTS.looksMax;
+      if (quietCount > (execution.hasExplicitKeys ? DOUBTS.looksMax : 0)) return execution.diverge(doubt);
+      this.#heldCount++;
+      await this.work(sleep(DOUBTS.interval, this.abortSignal));
+      this.#heldCount--;
+    }
+  }
+
   /** @param {Call} call */
   #keyOf({ name, key }) {
     if (typeof name !== 'string' || name === '')
@@ -257,6 +287,7 @@ export class Branch {
     }
     if (this.#used.has(key)) return this.refuse(`${key} was used before: give each call a key of its own`);
     if (call.key !== undefined) this.#used.add(key);
+    this.execution.hasExplicitKeys ||= call.key !== undefined;
     if (!entry) return;
     if (entry.kind !== call.kind)
       this.diverge(key, `was recorded as a ${entry.kind}, but is now a ${call.kind}`);
@@ -266,11 +297,10 @@ export class Branch {
 
   /**
    * @param {string} key
-   * @param {string} difference
+   * @param {string} reason
    */
-  diverge(key, difference) {
-    const message = `${key} ${difference}: restore the code or rename the step, and resume the run`;
-    this.execution.end({ type: 'diverged', key, message });
+  diverge(key, reason) {
+    this.execution.diverge({ key, reason, remedy: 'deploy code that fits' });
   }
 
   /**
@@ -279,12 +309,23 @@ export class Branch {
    * @param {(write: Writer, key: string) => Promise<JournalEntry>} begin
    */
   async #begin(key, call, begin) {
-    const { host, journal, signals } = this.execution;
-    const moved = WAITS.has(call.kind) && signals.beginWait(this.prefix, { key, kind: call.kind });
-    if (moved) this.execution.end(moved);
-    if (moved || host.isDry) return never();
-    const write = this.#writer(key, call, journal.seen);
-    if (call.kind === 'step') await this.beforeWork();
+    const { execution } = this;
+    const { host, journal, unreached } = execution;
+    const isCancelled = journal.stopping !== undefined && !this.hasThrown;
+    // Guarded work is what older code could not ignore after a rollback.
+    const isGuarded = (call.hasEffects || WAITS.has(call.kind)) && !isCancelled;
+    const doubt = isGuarded ? unreached.begin(key, call) : undefined;
+    if (doubt && !doubt.overlap) return execution.diverge(doubt);
+    const lost = call.kind === 'restart' && unreached.lostSignal({ isFinal: true });
+    if (lost) return execution.diverge(lost);
+    const mayDoubt = isGuarded && unreached.claims.size > 0;
+    if (mayDoubt || (call.kind === 'step' && !host.isDry)) await this.beforeWork();
+    if (mayDoubt && unreached.doubt()) {
+      await this.outlastDoubts();
+      await this.beforeWork();
+    }
+    if (host.isDry) return never();
+    const write = this.#writer(key, call, unreached.begunAfter(key));
     if (journal.stopping === undefined || this.hasThrown || call.ignoresStop) return begin(write, key);
     return write({ state: 'cancelled', error: { code: 'CANCELLED', message: journal.stopping } });
   }

@@ -25,18 +25,22 @@
 // completed and `stop#0` as waiting. Its only branch is then blocked, so it parks. After the signal, a second
 // execution reads three entries, and returns from both calls without a write.
 
+import { findTaskError, noVerdictOf, TaskError } from '../errors.js';
 import { onAbort, sleep, TimeLimit } from '../time.js';
 import { defer } from '../worker/turns.js';
-import { Branch } from './branch.js';
+import { Branch, never } from './branch.js';
 import { Flow } from './flow.js';
 import { Journal } from './journal.js';
 import { Meter } from './meter.js';
-import { Signals } from './signals.js';
+import { Unreached } from './unreached.js';
+import { StepError } from './values.js';
 
 /** @import { AssignedTask, TaskContext } from '../worker/attempt.js' */
+/** @import { Result } from './branch.js' */
 /** @import { JournalEntry, JournalPage, SyncRequest } from './entries.js' */
 /** @import { FunctionBody } from './flow.js' */
 /** @import { Spending } from './meter.js' */
+/** @import { Doubt } from './unreached.js' */
 
 /**
  * The seam between the engine and a cluster, the test kit or a dry run. A call rejects only if it must not be repeated.
@@ -101,6 +105,10 @@ export class Execution {
   waits = new Set();
   /** The functions of steps that have not ended. @type {Set<Promise<unknown>>} */
   steps = new Set();
+  /** Whether calls may overlap. */
+  hasExplicitKeys = false;
+  /** The keys of the failures of an earlier run that the function has read. @type {string[]} */
+  keptFailures = [];
   #root = new Branch(this);
   #life = new AbortController();
   /** @type {PromiseWithResolvers<Ending>} */
@@ -121,7 +129,7 @@ export class Execution {
     this.host = host;
     this.journal = journal;
     this.meter = meter;
-    this.signals = new Signals(journal);
+    this.unreached = new Unreached(journal);
   }
 
   /** @param {FunctionBody} body */
@@ -129,7 +137,7 @@ export class Execution {
     const { context, task } = this.host;
     const forget = onAbort(context.signal, () => this.abort(context.signal.reason));
     const input = this.journal.restart ? (this.journal.restart.value ?? null) : task.payload;
-    this.#root.run((branch) => body(input, new Flow(branch))).then((result) => this.end(result));
+    this.#root.run((branch) => body(input, new Flow(branch))).then((result) => this.#endWith(result));
     const ending = await this.#ending.promise;
     forget();
     // Like any handler that was asked to stop, the function keeps its attempt until its work has ended.
@@ -155,6 +163,16 @@ export class Execution {
     this.end({ type: 'aborted', error });
   }
 
+  /**
+   * Pauses the run.
+   * @param {Doubt} doubt
+   */
+  diverge(doubt) {
+    const { key, reason, remedy } = this.unreached.earliest(doubt);
+    this.end({ type: 'diverged', key, message: `${key} ${reason}: ${remedy}, and resume the run` });
+    return never();
+  }
+
   /** Called after each change of `busy`. */
   scheduleReview() {
     if (this.#isReviewDue || (this.busy.size > 0 && this.waits.size === 0)) return;
@@ -165,12 +183,40 @@ export class Execution {
     });
   }
 
+  /** @param {Result} result */
+  #endWith(result) {
+    if (result.type === 'threw') return this.end({ type: 'threw', error: this.#explain(result.error) });
+    const lost = this.unreached.lostSignal({ isFinal: true });
+    if (lost) this.diverge(lost);
+    else this.end(result);
+  }
+
+  /**
+   * Says why a retry of the run has not repeated the failure that ends the function.
+   * @param {unknown} thrown
+   */
+  #explain(thrown) {
+    const error = this.keptFailures.length > 0 && findTaskError(thrown);
+    if (!error || Object.values(noVerdictOf(error)).some(Boolean)) return thrown;
+    const { code, retryable } = error;
+    const isKept = error instanceof StepError && this.keptFailures.includes(error.key);
+    const key = isKept ? error.key : this.keptFailures.at(-1);
+    const reason = `The retry has not repeated ${key}, because the function has recorded further steps after that failure`;
+    const message = `${error.message}. ${reason}: use \`orc runs rerun\`, which begins with an empty journal`;
+    if (isKept) return new StepError(error.key, { code, message });
+    // The function has replaced the failure with an error of its own, unless this run has got further.
+    const isReplaced = this.journal.lastEntries().every(({ earlier }) => earlier);
+    return isReplaced ? new TaskError(code, message, { retryable, cause: thrown }) : thrown;
+  }
+
   async #review() {
     if (this.busy.size > 0) return this.#watch();
     if (this.#isLingering) return;
     const time = this.#lingerTime();
     if (time > 0) return this.#linger(time);
-    this.end({ type: 'parked', seen: this.journal.seen });
+    const lost = !this.host.isDry && this.unreached.lostSignal({ isFinal: false });
+    if (lost) this.diverge(lost);
+    else this.end({ type: 'parked', seen: this.journal.seen });
   }
 
   async #watch() {

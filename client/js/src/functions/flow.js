@@ -192,10 +192,13 @@ export class Flow {
   async signal(name, { key, timeout } = {}) {
     const duration =
       timeout === undefined ? undefined : millisOf(timeout, `the timeout of the signal ${name}`);
-    const { state, value = null } = await this.#branch.record({ name, kind: 'signal', key }, (write) =>
+    const entry = await this.#branch.record({ name, kind: 'signal', key }, (write) =>
       write({ state: 'waiting', name, duration }),
     );
-    return state === 'timedOut' ? undefined : { data: value };
+    if (entry.state !== 'timedOut') return { data: entry.value ?? null };
+    if (duration !== undefined) return undefined;
+    this.#branch.diverge(entry.key, 'has timed out, but now has no time limit');
+    return never();
   }
 
   /**

@@ -2,6 +2,7 @@
 
 import { nextTurn } from '../worker/turns.js';
 import { Branch, never } from './branch.js';
+import { prefixOf } from './keys.js';
 
 /** @import { Result } from './branch.js' */
 
@@ -19,17 +20,21 @@ export function runAll(parent, { name, key, codes }, concurrency) {
     const { hasThrown } = parent;
     /** @type {Result[]} */
     const results = new Array(codes.length);
-    parent.execution.signals.expectBranches(fork, codes.length, false);
+    const { unreached } = parent.execution;
+    const laneCount = Math.floor(Math.min(concurrency, codes.length));
+    for (let position = laneCount; position < codes.length; position++)
+      unreached.setAside(prefixOf(fork, position));
     let next = 0;
     const runLane = async () => {
       while (next < codes.length) {
         const position = next++;
         const branch = branchOf(parent, fork, position, hasThrown);
+        if (position >= laneCount) unreached.takeUp(branch.prefix);
         results[position] = await branch.run(codes[position]);
         join(parent, branch);
       }
     };
-    await Promise.all(Array.from({ length: Math.min(concurrency, codes.length) }, runLane));
+    await Promise.all(Array.from({ length: laneCount }, runLane));
     return results.map(unwrap);
   });
 }
@@ -60,8 +65,7 @@ export function runRace(parent, { name, key, codes }) {
  * @param {Code[]} codes
  */
 async function decide(parent, key, codes) {
-  const { journal, signals } = parent.execution;
-  signals.expectBranches(key, codes.length, true);
+  const { journal, unreached } = parent.execution;
   const begunAfter = journal.seen;
   const branches = codes.map((_, position) => branchOf(parent, key, position, parent.hasThrown));
   /** @type {{ position: number, result: Result }[]} */
@@ -79,7 +83,11 @@ async function decide(parent, key, codes) {
   ended.sort((one, other) => rank(one.position) - rank(other.position) || one.position - other.position);
   const [{ position, result }] = ended;
   const losers = branches.toSpliced(position, 1);
-  for (const loser of losers) loser.stop();
+  for (const loser of losers) {
+    loser.stop();
+    unreached.forget(loser.prefix);
+  }
+  if (unreached.doubt()) await parent.outlastDoubts();
   const drop = () => losers.flatMap(({ prefix }) => journal.waitsBelow(prefix));
   parent.accept(
     await parent.write({ key, kind: 'race', state: 'completed', begunAfter, value: position }, drop),

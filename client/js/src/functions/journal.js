@@ -31,6 +31,8 @@ export class Journal {
   restart;
   /** Why the function should clean up and end. @type {string | undefined} */
   stopping;
+  /** The number of the `started` or `waiting` entry of each step with effects, call and wait for a signal. @type {Map<string, number>} */
+  begun = new Map();
   #host;
   #signal;
   /** @type {Map<string, JournalEntry>} */
@@ -92,13 +94,18 @@ export class Journal {
   }
 
   /**
-   * Whether a wait is below a loser of a recorded race.
+   * Whether a call is below a loser of a recorded race.
    * @param {string} key
    */
   isLost(key) {
     return levelsOf(key).some(({ prefix, segment, position }) => {
       const fork = this.last(prefix + segment);
-      return fork?.kind === 'race' && fork.state === 'completed' && (fork.value ?? 0) !== position;
+      return (
+        position !== undefined &&
+        fork?.kind === 'race' &&
+        fork.state === 'completed' &&
+        (fork.value ?? 0) !== position
+      );
     });
   }
 
@@ -188,12 +195,14 @@ export class Journal {
   #add(entry) {
     this.seen = entry.number;
     if (isRestart(entry)) {
-      for (const index of [this.#lastByKey, this.#waitsByBranch, this.#listeners]) index.clear();
+      for (const index of [this.begun, this.#lastByKey, this.#waitsByBranch, this.#listeners]) index.clear();
       [this.restart, this.size] = [entry, 1];
       return;
     }
     this.size++;
     this.#lastByKey.set(entry.key, entry);
+    if (entry.state === 'started' || (entry.state === 'waiting' && ['call', 'signal'].includes(entry.kind)))
+      this.begun.set(entry.key, entry.number);
     if (entry.state !== 'waiting') {
       this.#listeners.get(entry.key)?.(entry);
       this.#listeners.delete(entry.key);

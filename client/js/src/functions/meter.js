@@ -9,6 +9,7 @@ import { misuse } from './values.js';
 
 /** @import { Branch } from './branch.js' */
 /** @import { Host } from './execution.js' */
+/** @import { Journal } from './journal.js' */
 
 /** @typedef {{ scope: string, name: string, limitUsd: number, spentUsd: number }} Budget */
 /** @typedef {{ stepUsd: number, budgets: Budget[] }} Spending */
@@ -22,7 +23,9 @@ export class Meter {
   #signal;
   /** What earlier attempts have reported. @type {Promise<number> | undefined} */
   #base;
-  /** The highest total that the journal has. */
+  /** The highest total that earlier attempts have recorded, also in branches that wait. @type {number | undefined} */
+  #recorded;
+  /** The highest total that this attempt has read or recorded. */
   #promised = 0;
 
   /**
@@ -47,8 +50,9 @@ export class Meter {
     const { value } = await branch.record(
       { ...call, name: 'spend', digest: digestOf(usd) },
       async (write) => {
+        this.#recorded ??= highestTotal(branch.execution.journal);
         const base = await branch.send(this.#readBase());
-        this.#promised = Math.max(base, this.#promised) + Math.round(usd * MICROS);
+        this.#promised = Math.max(base, this.#recorded, this.#promised) + Math.round(usd * MICROS);
         return write({ state: 'completed', value: { usd, totalUsd: this.#promised / MICROS } });
       },
     );
@@ -73,4 +77,10 @@ export class Meter {
   async #reach(total) {
     return this.#host.spend(Math.max(0, total - (await this.#readBase())) / MICROS, this.#signal);
   }
+}
+
+/** @param {Journal} journal */
+function highestTotal(journal) {
+  const charges = journal.lastEntries().filter(({ key }) => /(^|\/)spend[#[][^/]*$/.test(key));
+  return charges.reduce((total, { value }) => Math.max(total, Math.round(value?.totalUsd * MICROS) || 0), 0);
 }

@@ -1,6 +1,6 @@
 // Decides which entries of an earlier run `orc runs retry` does again.
 
-import { levelsOf } from './keys.js';
+import { levelsOf, prefixOf } from './keys.js';
 
 /** @import { JournalEntry } from './entries.js' */
 
@@ -11,7 +11,7 @@ import { levelsOf } from './keys.js';
 
 /**
  * Returns a test for the last entry of a key: whether it counts as unrecorded. That holds for a wait, and for a
- * failure that the function has not handled with further recorded work.
+ * failure or cancelled race that the function has not handled with further recorded work.
  * @param {JournalEntry[]} earlier All entries of earlier runs.
  * @returns {(entry: JournalEntry) => boolean}
  */
@@ -33,6 +33,35 @@ export function repeatedAfterRetry(earlier) {
       const known = branches.get(prefix);
       return known && (known.segment === segment ? known.latestOfOthers : known.latest) >= number;
     });
+  const races = cancelledRaces(earlier);
   return (entry) =>
-    entry.state === 'waiting' || (['failed', 'cancelled'].includes(entry.state) && !isHandled(entry));
+    entry.state === 'waiting' ||
+    ((['failed', 'cancelled'].includes(entry.state) || races.has(entry)) && !isHandled(entry));
+}
+
+/**
+ * The races that a cancel has decided, unless a loser has returned a signal to the run, which would arrive twice.
+ * @param {JournalEntry[]} earlier
+ */
+function cancelledRaces(earlier) {
+  /** The prefixes of the branches with a cancelled call. @type {Set<string>} */
+  const cancelled = new Set();
+  /** For each fork, the branches that have taken a signal. @type {Map<string, Set<number | undefined>>} */
+  const signalled = new Map();
+  /** @type {Set<JournalEntry>} */
+  const races = new Set();
+  for (const entry of earlier) {
+    const { key, kind, state, value: winner = 0 } = entry;
+    if (kind === 'race') {
+      const hasReturned = signalled
+        .get(key)
+        ?.values()
+        .some((position) => position !== winner);
+      if (cancelled.has(prefixOf(key, winner)) && !hasReturned) races.add(entry);
+    } else if (state === 'cancelled') for (const { prefix } of levelsOf(key)) cancelled.add(prefix);
+    else if (kind === 'signal' && state === 'completed')
+      for (const { prefix, segment, position } of levelsOf(key))
+        signalled.getOrInsert(prefix + segment, new Set()).add(position);
+  }
+  return races;
 }

@@ -30,7 +30,14 @@ export async function runStep(branch, { name, work, args }, options) {
   const policy = policyOf(name, options);
   const digest =
     args.length > 0 ? digestOf(throughJson(args, `the list of arguments of ${name}`)) : undefined;
-  const entry = await branch.record({ name, kind: 'step', key: options.key, digest }, async (write, key) => {
+  const call = /** @type {const} */ ({
+    name,
+    kind: 'step',
+    key: options.key,
+    digest,
+    hasEffects: options.effects,
+  });
+  const entry = await branch.record(call, async (write, key) => {
     if (options.effects) {
       const started = await write({ state: 'started' });
       if (started.state !== 'started') return started;

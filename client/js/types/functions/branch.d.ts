@@ -1,5 +1,10 @@
 import type { EntryKind, JournalEntry, NewEntry } from './entries.js';
 import type { Execution } from './execution.js';
+/** New work that is in doubt looks again at this interval, and gives code outside calls 5 s to reach the recorded call. */
+export declare const DOUBTS: {
+    interval: number;
+    looksMax: number;
+};
 export type Call = {
     name: string;
     /**
@@ -11,6 +16,7 @@ export type Call = {
      */
     key?: string;
     digest?: string;
+    hasEffects?: boolean;
     /**
      * The call also happens in a function that has yet to throw its cancellation.
      */
@@ -30,6 +36,7 @@ export type Writer = (content: Omit<NewEntry, 'key' | 'kind' | 'begunAfter'>) =>
  * @property {EntryKind | 'fork'} kind A fork of `all` or `map` has no entry.
  * @property {string} [key] The explicit key.
  * @property {string} [digest]
+ * @property {boolean} [hasEffects]
  * @property {boolean} [ignoresStop] The call also happens in a function that has yet to throw its cancellation.
  */
 /** @typedef {{ type: 'returned', value: unknown } | { type: 'threw', error: unknown }} Result */
@@ -111,11 +118,13 @@ export declare class Branch {
     work<T>(promise: Promise<T>): Promise<T>;
     /** Begins no work in a branch that has diverged or lost a race by the end of this turn. */
     beforeWork(): Promise<void>;
+    /** Resolves when no new work is in doubt. Diverges if the branches have gone as far as they can before that. */
+    outlastDoubts(): Promise<undefined>;
     /**
      * @param {string} key
-     * @param {string} difference
+     * @param {string} reason
      */
-    diverge(key: string, difference: string): void;
+    diverge(key: string, reason: string): void;
 }
 /**
  * A shared promise would keep all its callers from the garbage collector.

@@ -1,11 +1,12 @@
 import { Branch } from './branch.js';
 import { Journal } from './journal.js';
 import { Meter } from './meter.js';
-import { Signals } from './signals.js';
+import { Unreached } from './unreached.js';
 import type { AssignedTask, TaskContext } from '../worker/attempt.js';
 import type { JournalEntry, JournalPage, SyncRequest } from './entries.js';
 import type { FunctionBody } from './flow.js';
 import type { Spending } from './meter.js';
+import type { Doubt } from './unreached.js';
 export type Host = {
     task: AssignedTask;
     /**
@@ -72,13 +73,17 @@ export declare class Execution {
     host: Host;
     journal: Journal;
     meter: Meter;
-    signals: Signals;
+    unreached: Unreached;
     /** @type {Set<Branch>} */
     busy: Set<Branch>;
     /** The `waiting` entries that branches await. @type {Set<JournalEntry>} */
     waits: Set<JournalEntry>;
     /** The functions of steps that have not ended. @type {Set<Promise<unknown>>} */
     steps: Set<Promise<unknown>>;
+    /** Whether calls may overlap. */
+    hasExplicitKeys: boolean;
+    /** The keys of the failures of an earlier run that the function has read. @type {string[]} */
+    keptFailures: string[];
     /**
      * @param {Host} host
      * @param {Journal} journal
@@ -94,6 +99,11 @@ export declare class Execution {
     end(ending: Ending): void;
     /** @param {unknown} error */
     abort(error: unknown): void;
+    /**
+     * Pauses the run.
+     * @param {Doubt} doubt
+     */
+    diverge(doubt: Doubt): Promise<never>;
     /** Called after each change of `busy`. */
     scheduleReview(): void;
 }

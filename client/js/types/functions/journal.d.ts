@@ -27,6 +27,8 @@ export declare class Journal {
     restart: JournalEntry | undefined;
     /** Why the function should clean up and end. @type {string | undefined} */
     stopping: string | undefined;
+    /** The number of the `started` or `waiting` entry of each step with effects, call and wait for a signal. @type {Map<string, number>} */
+    begun: Map<string, number>;
     /**
      * @param {Pick<Host, 'sync'>} host
      * @param {AbortSignal} signal Ends all calls.
@@ -49,7 +51,7 @@ export declare class Journal {
      */
     waitsBelow(prefix: string): number[];
     /**
-     * Whether a wait is below a loser of a recorded race.
+     * Whether a call is below a loser of a recorded race.
      * @param {string} key
      */
     isLost(key: string): boolean;

@@ -11,7 +11,7 @@ export type Beginnings = {
  */
 /**
  * Returns a test for the last entry of a key: whether it counts as unrecorded. That holds for a wait, and for a
- * failure that the function has not handled with further recorded work.
+ * failure or cancelled race that the function has not handled with further recorded work.
  * @param {JournalEntry[]} earlier All entries of earlier runs.
  * @returns {(entry: JournalEntry) => boolean}
  */

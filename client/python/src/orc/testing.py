@@ -55,6 +55,7 @@ class FunctionRun:
         calls: Mapping[str, Callable[[Any], Any]] | None = None,
         budget: float | None = None,
         encoder: Encoder = encode_json,
+        quick: bool = False,
     ) -> None:
         """Starts the run.
 
@@ -65,7 +66,10 @@ class FunctionRun:
                 `TaskError`. A call without a stub never ends.
             budget: The US dollars that the run may spend.
             encoder: As for `Worker`.
+            quick: Replays only when the journal has doubled, and at the end. A replay after each entry takes
+                quadratic time, which is too long for a thousand entries.
         """
+        self._is_quick = quick
         self._encoder = encoder
         self._stubs = dict(calls or {})
         self._input = self._as_json({} if input is None else input)
@@ -157,7 +161,7 @@ class FunctionRun:
         if not (isinstance(function, Task) and function._takes_flow):
             raise UsageError(f'{function!r} is not a durable function: mark it with @function("NAME")')
         self._function = function
-        self._auditor = Auditor(function, self._input, self._journal, self._encoder)
+        self._auditor = Auditor(function, self._input, self._journal, self._encoder, is_quick=self._is_quick)
         self.status = "waiting" if self.status == "paused" else self.status
         self._continue()
 

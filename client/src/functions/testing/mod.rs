@@ -40,8 +40,6 @@ use crate::wire::{Millis, Raw, Spending, Timestamp, to_micro_usd, to_usd};
 use crate::worker::{decode, encode};
 use crate::{TaskCtx, TaskError};
 
-/// Beyond this length, the replays of a journal get rarer, because one for each entry takes quadratic time.
-const EVERY_ENTRY_MAX: u32 = 200;
 /// After this many timers, [`TestRun::result`] takes the function for endless.
 const TIMERS_MAX: u32 = 10_000;
 
@@ -64,6 +62,9 @@ struct Run {
     seen: Option<u32>,
     /// The length of the journal at the last replay.
     replayed: u32,
+    /// The entries up to this number come from other code, or from an earlier run.
+    inherited: u32,
+    is_quick: bool,
     result: Option<Result<Raw, TaskError>>,
 }
 
@@ -92,6 +93,14 @@ impl<Out: DeserializeOwned> TestRun<Out> {
 }
 
 impl<Out> TestRun<Out> {
+    /// Replays the function only when its journal has doubled, and when it waits or ends. A replay after each entry
+    /// takes quadratic time, which is too long for thousands of entries.
+    #[must_use]
+    pub fn quick(mut self) -> Self {
+        self.run.is_quick = true;
+        self
+    }
+
     /// Runs the function until it waits or has ended. No timer is skipped.
     pub async fn settle(&mut self) {
         self.run.settle().await;
@@ -187,8 +196,17 @@ impl<Out> TestRun<Out> {
 impl Run {
     fn new(function: &Untyped, input: Raw) -> Self {
         let (memory, trace) = Default::default();
-        let mut run =
-            Self { function: function.clone(), input, memory, trace, seen: None, replayed: 0, result: None };
+        let mut run = Self {
+            function: function.clone(),
+            input,
+            memory,
+            trace,
+            seen: None,
+            replayed: 0,
+            inherited: 0,
+            is_quick: false,
+            result: None,
+        };
         run.deploy(function);
         run
     }
@@ -205,6 +223,7 @@ impl Run {
     fn begin_anew(&mut self) {
         *self.trace.lock() = Trace::default();
         (self.seen, self.replayed, self.result) = (None, self.memory.lock().length(), None);
+        self.inherited = self.replayed;
     }
 
     fn stub(&mut self, name: &str, length: Duration, stub: Stub) {
@@ -294,7 +313,7 @@ impl Run {
     async fn replay_new_entries(&mut self) {
         let length = self.length();
         loop {
-            let gap = if self.replayed < EVERY_ENTRY_MAX { 1 } else { self.replayed / 8 };
+            let gap = if self.is_quick { self.replayed.max(1) } else { 1 };
             self.replayed = length.min(self.replayed + gap);
             self.trace.lock().begin_execution();
             let (journal, trace) = (self.memory.lock().journal_at(self.replayed), self.trace.clone());
@@ -302,11 +321,19 @@ impl Run {
             let add = move |restart, branch: &str, call: Option<(&str, &str)>| {
                 trace.lock().add(restart, branch, call)
             };
-            self.require_same(&replay(&self.function.body, order, journal, add).await);
+            match replay(&self.function.body, order, journal, add).await {
+                // A replay stops at a step that new code has added, so it may not reach an inherited entry behind it.
+                Exit::Diverged { key, .. } if self.is_inherited(&key) => self.require_same(&Exit::Stopped),
+                exit => self.require_same(&exit),
+            }
             if self.replayed == length {
                 return;
             }
         }
+    }
+
+    fn is_inherited(&self, key: &str) -> bool {
+        self.memory.lock().entries[..self.inherited as usize].iter().any(|entry| entry.key == key)
     }
 
     fn require_same(&self, exit: &Exit) {

@@ -59,7 +59,9 @@ async fn a_saga_undoes_its_bookings_once_after_a_failure() {
     let mut run = trip(&done, "car").test(&());
     assert_eq!(run.result().await, fail("SOLD_OUT"));
     run.retry();
-    assert_eq!(run.result().await, fail("SOLD_OUT"));
+    let error = run.result().await.unwrap_err();
+    assert!(error.message.starts_with("as planned. The retry has not repeated book#2, because"), "{error}");
+    assert!(error.code == "SOLD_OUT" && error.message.contains("`orc runs rerun`"), "{error}");
     assert_eq!(done.list(), "flight, hotel, undo hotel, undo flight");
 }
 

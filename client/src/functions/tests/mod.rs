@@ -1,10 +1,10 @@
 //! Tests of the engine, through the test kit and its journal in memory.
 
 mod assumptions;
+mod changed_code;
 mod examples;
 mod interruptions;
 mod members;
-mod moved_signals;
 
 use std::sync::Arc;
 use std::time::Duration;

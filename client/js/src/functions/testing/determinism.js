@@ -12,8 +12,6 @@ import { finalError, throughJson } from '../values.js';
 /** @import { FunctionBody } from '../flow.js' */
 /** @import { MemoryJournal } from './memory-journal.js' */
 
-/** Up to this size, each write is followed by a replay. Beyond it, the journal must have grown by a tenth. */
-const ALWAYS_MAX = 200;
 const SHOWN_LENGTH_MAX = 200;
 
 /** Observes one version of the code, from one restart to the next. Its checks throw `NOT_DETERMINISTIC`. */
@@ -25,11 +23,15 @@ export class Determinism {
   #difference;
   /** The calls of the execution that is not dry. */
   #live = this.#trace();
-  #replayedSize = 0;
+  /** The entries up to this number come from other code, which this version may leave out. */
+  #inherited;
+  /** The number of the last entry that a replay has had. */
+  #replayed;
 
-  /** @param {{ body: FunctionBody, journal: MemoryJournal, task: () => AssignedTask, client?: Client }} subject */
+  /** @param {{ body: FunctionBody, journal: MemoryJournal, task: () => AssignedTask, client?: Client, quick?: boolean }} subject */
   constructor(subject) {
     this.#subject = subject;
+    this.#inherited = this.#replayed = subject.journal.length;
   }
 
   /** An execution that is not dry begins. */
@@ -42,11 +44,27 @@ export class Determinism {
     this.#live.observe(call);
   }
 
-  async afterWrite() {
-    const size = this.#subject.journal.entries.length;
-    if (size > ALWAYS_MAX && size < this.#replayedSize * 1.1) return;
-    this.#replayedSize = size;
-    await this.#replay();
+  /** Replays the function as if it had been interrupted after each new entry. */
+  async afterEntries() {
+    const { journal, quick } = this.#subject;
+    const discarded = journal.length - journal.entries.length;
+    while (this.#replayed < journal.length) {
+      if (quick && journal.entries.length < 2 * (this.#replayed - discarded)) return;
+      this.#replayed = quick ? journal.length : this.#replayed + 1;
+      const { keys, outcome } = await this.#replay(this.#replayed);
+      if (outcome.type !== 'returned' && outcome.type !== 'threw') continue;
+      // An error may end a replay before an overlapping call has begun.
+      const entries = journal.entries
+        .slice(0, this.#replayed - discarded)
+        .filter(({ key }) => !key.includes(']'));
+      const inherited = new Set(
+        entries.filter(({ number }) => number <= this.#inherited).map(({ key }) => key),
+      );
+      this.#requireCalls(
+        keys,
+        entries.map(({ key }) => key).filter((key) => !inherited.has(key)),
+      );
+    }
   }
 
   /** @param {Outcome} outcome Of the execution that is not dry. */
@@ -54,6 +72,7 @@ export class Determinism {
     if (this.#difference) fail(this.#difference);
     if (outcome.type === 'aborted' && isNotDeterministic(outcome.error)) throw outcome.error;
     if (outcome.type === 'aborted' || outcome.type === 'diverged') return;
+    await this.afterEntries();
     // An entry that has arrived meanwhile would take the replay further.
     if (outcome.type !== 'parked' || outcome.seen === this.#subject.journal.length)
       await this.atRest(outcome);
@@ -64,11 +83,22 @@ export class Determinism {
    * @param {Outcome} [outcome] Absent before a restart.
    */
   async atRest(outcome) {
-    const { keys, outcome: replayed } = await this.#replay();
+    const { keys, outcome: replayed } = await this.#replay(this.#subject.journal.length);
     const live = this.#live.keys;
     const added = [...keys].find((key) => !live.has(key));
     if (added) fail(`a replay called ${added}, which the execution before it did not`);
     if (outcome?.type === 'parked' && replayed.type === 'parked') return;
+    this.#requireCalls(keys, [...live]);
+    if (!outcome || textOf(outcome) === textOf(replayed)) return;
+    const [first, second] = [outcome, replayed].map((each) => textOf(each).slice(0, SHOWN_LENGTH_MAX));
+    fail(`after ${[...live].at(-1) ?? 'its start'}, the function ${first}, but a replay ${second}`);
+  }
+
+  /**
+   * @param {Set<string>} called By a replay.
+   * @param {string[]} expected
+   */
+  #requireCalls(called, expected) {
     const winners = new Map(
       this.#subject.journal.entries
         .filter(({ kind }) => kind === 'race')
@@ -79,22 +109,16 @@ export class Determinism {
         const winner = winners.get(prefix + segment);
         return winner !== undefined && position !== undefined && position !== winner;
       });
-    const missed = [...live].find((key) => !keys.has(key) && !hasLost(key));
+    const missed = expected.find((key) => !called.has(key) && !hasLost(key));
     if (missed) fail(`a replay did not call ${missed}`);
-    if (!outcome || textOf(outcome) === textOf(replayed)) return;
-    const [first, second] = [outcome, replayed].map((each) => textOf(each).slice(0, SHOWN_LENGTH_MAX));
-    fail(`after ${[...live].at(-1) ?? 'its start'}, the function ${first}, but a replay ${second}`);
   }
 
-  async #replay() {
+  /** @param {number} length */
+  async #replay(length) {
     const { body, journal, task, client } = this.#subject;
     const { keys, observe } = this.#trace();
-    const { length } = journal;
     /** @type {Host['sync']} */
-    const sync = async ({ after }) => {
-      const page = journal.read(after);
-      return { ...page, entries: page.entries.filter(({ number }) => number <= length), length };
-    };
+    const sync = async ({ after }) => journal.read(after, length);
     const outcome = await dryRun(body, { task: task(), sync, observe }, { client });
     if (this.#difference) fail(this.#difference);
     return { keys, outcome };

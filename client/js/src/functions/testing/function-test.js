@@ -29,6 +29,8 @@ import { MemoryJournal } from './memory-journal.js';
  * @property {(question: Question) => Partial<Answer> | undefined} [answer] Other questions wait for `answer`.
  * @property {Date} [now] Where the clock begins.
  * @property {Client} [client] For `flow.context.client`.
+ * @property {boolean} [quick] Replays only when the journal has doubled, and when the function waits or ends. A replay
+ *   after each entry takes quadratic time, which is too long for thousands of entries.
  */
 
 /** @typedef {{ key: string, kind: EntryKind, until?: Date, input?: any, question?: Question }} OpenWait */
@@ -37,7 +39,7 @@ import { MemoryJournal } from './memory-journal.js';
 const TIMERS_MAX = 1000;
 
 /**
- * The function runs only during `run`, `advance` and `result`. After each write, it is replayed from its first
+ * The function runs only during `run`, `advance` and `result`. After each entry, it is replayed from its first
  * line. If a replay differs, these methods reject with `NOT_DETERMINISTIC`.
  * @template [Input=any]
  * @template [Output=any]
@@ -273,10 +275,10 @@ export class FunctionTest {
     this.#isWriting = true;
     try {
       const restarts = request.entries?.some(isRestart);
-      if (restarts) await this.#determinism.atRest();
+      if (restarts) await this.#determinism.afterEntries().then(() => this.#determinism.atRest());
       const page = await this.#journal.sync(request);
       if (restarts) this.#determinism = this.#observe();
-      else await this.#determinism.afterWrite();
+      else await this.#determinism.afterEntries();
       return page;
     } finally {
       this.#isWriting = false;
@@ -371,12 +373,13 @@ export class FunctionTest {
   }
 
   #observe() {
-    const { client } = this.#options;
+    const { client, quick } = this.#options;
     return new Determinism({
       body: this.#durable.body,
       journal: this.#journal,
       task: () => this.#task(),
       client,
+      quick,
     });
   }
 }

@@ -60,12 +60,14 @@ export class MemoryJournal {
 
   /**
    * @param {number} after
+   * @param {number} [length] Leaves out the later entries.
    * @returns {JournalPage}
    */
-  read(after) {
-    const start = Math.max(0, after - (this.length - this.entries.length));
-    const entries = copy(this.entries.slice(start, start + PAGE_MAX));
-    return { entries, length: this.length, stopping: this.stopping };
+  read(after, length = this.length) {
+    const discarded = this.length - this.entries.length;
+    const start = Math.max(0, after - discarded);
+    const entries = copy(this.entries.slice(start, Math.min(start + PAGE_MAX, length - discarded)));
+    return { entries, length, stopping: this.stopping };
   }
 
   /**

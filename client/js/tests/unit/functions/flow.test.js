@@ -89,11 +89,15 @@ describe('steps', BOUNDED, () => {
 
   it('large results of parallel steps are split into several writes', async () => {
     const text = 'é'.repeat(100_000);
-    const test = testOf(async (_, flow) => {
-      const texts = await flow.map('large', Array(12), (branch) => branch.step('text', () => text));
-      const ones = await flow.map('many', Array(600), (branch) => branch.step('one', one));
-      return [texts.length, ones.length];
-    });
+    const test = testOf(
+      async (_, flow) => {
+        const texts = await flow.map('large', Array(12), (branch) => branch.step('text', () => text));
+        const ones = await flow.map('many', Array(600), (branch) => branch.step('one', one));
+        return [texts.length, ones.length];
+      },
+      {},
+      { quick: true },
+    );
     assert.deepEqual(await test.result(), [12, 600]);
   });
 });

@@ -6,18 +6,20 @@ import type { MemoryJournal } from './memory-journal.js';
 /** Observes one version of the code, from one restart to the next. Its checks throw `NOT_DETERMINISTIC`. */
 export declare class Determinism {
     #private;
-    /** @param {{ body: FunctionBody, journal: MemoryJournal, task: () => AssignedTask, client?: Client }} subject */
+    /** @param {{ body: FunctionBody, journal: MemoryJournal, task: () => AssignedTask, client?: Client, quick?: boolean }} subject */
     constructor(subject: {
         body: FunctionBody;
         journal: MemoryJournal;
         task: () => AssignedTask;
         client?: Client;
+        quick?: boolean;
     });
     /** An execution that is not dry begins. */
     begin(): void;
     /** @param {ObservedCall} call */
     observe(call: ObservedCall): void;
-    afterWrite(): Promise<void>;
+    /** Replays the function as if it had been interrupted after each new entry. */
+    afterEntries(): Promise<void>;
     /** @param {Outcome} outcome Of the execution that is not dry. */
     judge(outcome: Outcome): Promise<void>;
     /**

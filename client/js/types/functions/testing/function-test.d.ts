@@ -23,6 +23,11 @@ export type TestOptions<Input = any> = {
      * For `flow.context.client`.
      */
     client?: Client;
+    /**
+     * Replays only when the journal has doubled, and when the function waits or ends. A replay
+     * after each entry takes quadratic time, which is too long for thousands of entries.
+     */
+    quick?: boolean;
 };
 export type OpenWait = {
     key: string;
@@ -32,7 +37,7 @@ export type OpenWait = {
     question?: Question;
 };
 /**
- * The function runs only during `run`, `advance` and `result`. After each write, it is replayed from its first
+ * The function runs only during `run`, `advance` and `result`. After each entry, it is replayed from its first
  * line. If a replay differs, these methods reject with `NOT_DETERMINISTIC`.
  * @template [Input=any]
  * @template [Output=any]

@@ -37,9 +37,10 @@ export declare class MemoryJournal {
     sync({ after, entries, drop, wait }: SyncRequest, signal?: AbortSignal): Promise<JournalPage>;
     /**
      * @param {number} after
+     * @param {number} [length] Leaves out the later entries.
      * @returns {JournalPage}
      */
-    read(after: number): JournalPage;
+    read(after: number, length?: number): JournalPage;
     /**
      * @param {string} name
      * @param {unknown} data

@@ -73,4 +73,4 @@ async def _replay(
     context = Context({**task, "taskId": task["id"]})
     replay = Replay(context, connection.encoder, entries, reachable_keys(entries), PATIENCE)
     ending = await replay.replay(function, task.get("payload"))
-    return ending.error if ending else replay.find_renamed_effects()
+    return ending.error if ending else None

@@ -11,10 +11,11 @@ from .._core.nodes import logger
 from .._errors import UsageError
 from .._values import json_bytes
 from .._worker.failures import SuspendedError, TaskError
-from .entries import ESCAPES, KEY_BYTES_MAX, Entry, digest, encode_entry, error_of, failure
+from .entries import ESCAPES, KEY_BYTES_MAX, Entry, StepError, digest, encode_entry, error_of, failure
 
 if TYPE_CHECKING:
     from .execution import Execution
+    from .unreached import Doubt
 
 T = TypeVar("T")
 Fields = Mapping[str, Any]
@@ -26,6 +27,9 @@ WAITS = ("sleep", "signal", "call", "ask")
 # A replay never suspends by itself, so it lets heartbeats and other handlers pass after this many calls.
 CALLS_PER_TURN = 1000
 STOPPED_CALLS_MAX = 10_000
+# New work that is in doubt looks again at this interval, and gives code outside calls 5 s to reach the recorded call.
+DOUBT_INTERVAL = 0.05
+DOUBT_LOOKS_MAX = 100
 
 # Tasks that never end. The garbage collector would throw into them once more.
 _stubborn: set[asyncio.Future[None]] = set()
@@ -94,6 +98,8 @@ class Branch:
         # The calls in progress, and whether each has a counted key.
         self._open: dict[str, bool] = {}
         self._blocked: set[str] = set()
+        # How many open calls wait for the end of a doubt.
+        self._held_count = 0
         self._call_count = 0
         self._stopped_call_count = 0
         # Whether a call with an explicit key has failed since the last counted call.
@@ -121,9 +127,8 @@ class Branch:
         if self.error is None and (misuse := self._misuse_at_return()):
             self.execution.fail(MisuseError(MISUSED, misuse, retryable=False))
             return
-        if moved := self.execution.signals.end_branch(self.path):
-            self.execution.fail(moved)
-            return
+        if self.error is not None:
+            self.execution.unreached.forget(self.path, keyed_only=True)
         self.has_ended = True
         self.execution.move_count += 1
         on_end(self)
@@ -170,8 +175,10 @@ class Branch:
             if not self._has_keyed_failure:
                 self._abandoned = key
             raise
-        except Exception:
+        except Exception as error:
             self._has_keyed_failure = not is_counted
+            if not (is_counted or isinstance(error, StepError)):
+                self.execution.unreached.forget(self.path, keyed_only=True)
             raise
         finally:
             self.execution.forget(key)
@@ -210,28 +217,52 @@ class Branch:
         remedy = "for a time limit, use `race` with a `sleep`, or put the limit inside the step"
         return self._abandoned and f"the code cancelled {self._abandoned}, which a replay cannot repeat: {remedy}"
 
-    async def replay(self, key: str, kind: str, digest: str, begin: Callable[[Fields], Awaitable[None]]) -> Entry:
+    async def replay(
+        self,
+        key: str,
+        kind: str,
+        digest: str,
+        begin: Callable[[Fields], Awaitable[None]],
+        *,
+        has_effects: bool = False,
+        ignores_stop: bool = False,
+    ) -> Entry:
         """Returns the result of a call, or raises its recorded error. Without an entry, `begin` has to write one."""
-        journal = self.execution.journal
+        journal, unreached = self.execution.journal, self.execution.unreached
         entry = await self.find(key, kind, digest)
-        if kind == "signal":
-            self.execution.signals.reach(key)
-        if entry is None and kind in WAITS and (moved := self.execution.signals.begin_wait(self.path, key, kind)):
-            self.execution.fail(moved)
-            await self.halt()
         if entry is None or entry["state"] == "started":
-            await self.wait_for_permission(key)
-            head = {"key": key, "kind": kind, "digest": digest, "begunAfter": journal.read}
+            if entry is None and (has_effects or kind in WAITS) and self._pending_cancel() is None:
+                await self._begin_guarded(key, kind, digest)
+            else:
+                if kind == "restart":
+                    await self._diverge_if(unreached.lost_signal(is_final=True))
+                await self.wait_for_permission(key)
+            head = {"key": key, "kind": kind, "digest": digest, "begunAfter": unreached.begun_after(key)}
             if entry:
                 detail = "the step was interrupted, and may have had its effects: check that before you repeat it"
                 await self.write(head | {"begunAfter": entry.get("begunAfter", 0)} | failure("OUTCOME_UNKNOWN", detail))
-            elif journal.stopping is not None and not self.has_thrown:
-                await self.write(head | failure("CANCELLED", journal.stopping) | {"state": "cancelled"})
+            elif (reason := self._pending_cancel()) is not None and not ignores_stop:
+                await self.write(head | failure("CANCELLED", reason) | {"state": "cancelled"})
             else:
                 await begin(head)
         while journal.latest[key]["state"] == "waiting":
             await self._wait_for_entry(key)
         return self.take(journal.latest[key])
+
+    def _pending_cancel(self) -> str | None:
+        return None if self.has_thrown else self.execution.journal.stopping
+
+    async def _begin_guarded(self, key: str, kind: str, digest: str) -> None:
+        """Returns if a new wait or step with effects may begin."""
+        unreached = self.execution.unreached
+        if (doubt := unreached.begin(key, kind, digest)) and doubt.overlap is None:
+            await self._diverge_if(doubt)
+        try:
+            await self.wait_for_permission(key, is_guarded=True)
+        finally:
+            if "]" in key:
+                # A `TaskGroup` may have cancelled the call.
+                unreached.withdraw(key)
 
     async def find(self, key: str, kind: str, digest: str = "") -> Entry | None:
         """Returns the entry of a call, if it has one that fits."""
@@ -240,24 +271,50 @@ class Branch:
             await self.diverge(key, f"was recorded as a {entry['kind']}, and is now a {kind}")
         if entry and entry.get("digest", "") != digest:
             await self.diverge(key, "was recorded with other arguments")
+        if entry:
+            self.execution.unreached.reach(entry)
         return entry
 
     def take(self, entry: Entry) -> Entry:
         """Reads a result."""
         self.last_number = max(self.last_number, entry["number"])
+        self.execution.unreached.read(entry)
         if entry["state"] in ("failed", "cancelled"):
+            if entry.get("earlier"):
+                self.execution.kept_failures.append(entry["key"])
             self.has_thrown |= entry["state"] == "cancelled"
             raise error_of(entry)
         return entry
 
-    async def wait_for_permission(self, key: str) -> None:
-        """Returns if a call may begin new work."""
-        if self.races:
-            # Another branch may be about to replay its end.
+    async def wait_for_permission(self, key: str, *, is_guarded: bool = False) -> None:
+        """Returns if a call may begin new work. Guarded work is what older code could not ignore after a rollback."""
+        if self.races or (is_guarded and self.execution.unreached.claims):
+            # Another branch may be about to replay its end, or a claim.
             await self.execution.settle()
             await self.raise_if_stopped()
+        if is_guarded:
+            await self._outlast_doubts()
         while self.execution.host.is_dry or any(race.is_closing for race in self.races):
             await self._wait_for_entry(key)
+
+    async def _outlast_doubts(self) -> None:
+        """Returns when no new work is in doubt. Diverges if the branches have gone as far as they can before that."""
+        execution, stray_count, quiet_count = self.execution, 0, 0
+        self._held_count += 1
+        try:
+            while doubt := execution.unreached.doubt():
+                # A branch without an open call awaits something unrecorded, such as a lock of this branch.
+                strays = doubt.overlap == "branch" and any(not each._open for each in execution.active)
+                works = any(len(each._open) > len(each._blocked) + each._held_count for each in execution.active)
+                stray_count = stray_count + 1 if strays else 0
+                quiet_count = 0 if strays or works else quiet_count + 1
+                execution.unreached.trusts_branches |= stray_count > DOUBT_LOOKS_MAX
+                if quiet_count > (DOUBT_LOOKS_MAX if execution.has_explicit_keys else 0):
+                    await self._diverge_if(doubt)
+                await asyncio.sleep(DOUBT_INTERVAL)
+                await self.raise_if_stopped()
+        finally:
+            self._held_count -= 1
 
     async def write(self, fields: Fields, winner: int | None = None) -> None:
         """Returns when the journal has the entry."""
@@ -333,6 +390,11 @@ class Branch:
         """Fails the task for good, because the code has misused its `Flow`."""
         self.execution.fail(MisuseError(code, detail, retryable=False))
         await self.halt()
+
+    async def _diverge_if(self, doubt: Doubt | None) -> None:
+        if doubt:
+            self.execution.diverge(self.execution.unreached.earliest(doubt))
+            await self.halt()
 
     async def diverge(self, key: str, reason: str) -> NoReturn:
         """Pauses the run."""

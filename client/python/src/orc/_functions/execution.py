@@ -33,14 +33,14 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from .._worker.failures import PARKED, SuspendedError, TaskError, find_task_error
-from .branch import Branch, Queued
+from .._worker.failures import PARKED, SuspendedError, TaskError, find_task_error, no_verdict
+from .branch import Branch, DivergedError, Queued
 from .entries import WRITE_BYTES_MAX, WRITE_ENTRIES_MAX, Entry, StepError
 from .flow import Flow
 from .host import Host, Page
 from .journal import Journal
-from .signals import Signals
 from .spending import Meter
+from .unreached import Doubt, Unreached
 
 Body = Callable[[Any, Flow], Awaitable[Any]]
 """Calls the function with its input."""
@@ -56,6 +56,10 @@ UNWINDING_MAX = 1.0
 THREADS_MAX = 32
 # The rest of a write is for `drop` and the other fields.
 BATCH_BYTES_MAX = WRITE_BYTES_MAX // 2
+KEPT = (
+    "The retry has not repeated {}, because the function has recorded further steps after that failure: "
+    "use `orc runs rerun`, which begins with an empty journal"
+)
 
 
 async def execute(body: Body, payload: Any, host: Host, journal_length: int) -> Any:
@@ -100,17 +104,19 @@ class Execution:
         waits: The keys of the calls that wait for the cluster.
         move_count: Grows when a branch begins, ends, or pauses in a long replay.
         has_explicit_keys: Whether calls may overlap.
+        kept_failures: The keys of the failures of an earlier run that the function has read.
     """
 
     def __init__(self, host: Host, journal: Journal) -> None:
         self.host = host
         self.journal = journal
-        self.signals = Signals(journal)
+        self.unreached = Unreached(journal)
         self.loop = asyncio.get_running_loop()
         self.active: set[Branch] = set()
         self.waits: dict[str, Branch] = {}
         self.move_count = 0
         self.has_explicit_keys = False
+        self.kept_failures: list[str] = []
         self.thread_permits = asyncio.Semaphore(THREADS_MAX)
         self.blocking_steps: set[asyncio.Future[Any]] = set()
         self._root = Branch(self, None, "")
@@ -131,7 +137,7 @@ class Execution:
         """Supervises the function until it has an ending."""
         self.host.on_begin()
         flow = Flow(self._root)
-        self._root.start(lambda: body(payload, flow), lambda root: self.end(Ending(root.value, root.error)))
+        self._root.start(lambda: body(payload, flow), self._end_with)
         try:
             while self._ending is None:
                 await self._supervise()
@@ -147,6 +153,29 @@ class Execution:
             await asyncio.wait(unwinding, timeout=UNWINDING_MAX)
         return self._ending
 
+    def _end_with(self, root: Branch) -> None:
+        if root.error is not None:
+            self.fail(self._explain(root.error))
+        elif lost := self.unreached.lost_signal(is_final=True):
+            self.diverge(lost)
+        else:
+            self.end(Ending(root.value))
+
+    def _explain(self, raised: BaseException) -> BaseException:
+        """Says why a retry of the run has not repeated the failure that ends the function."""
+        error = find_task_error(raised)
+        if error is None or not self.kept_failures or any(no_verdict(error).values()):
+            return raised
+        if isinstance(error, StepError) and error.key in self.kept_failures:
+            return type(error)(error.code, f"{error.message}. {KEPT.format(error.key)}", error.key)
+        if all(entry.get("earlier") for entry in self.journal.latest.values()):
+            # The function has replaced the failure with an error of its own.
+            message = f"{error.message}. {KEPT.format(self.kept_failures[-1])}"
+            explained = TaskError(error.code, message, retryable=error.retryable, output=error.output)
+            explained.__cause__ = raised
+            return explained
+        return raised
+
     async def _supervise(self) -> None:
         self._changed = self.loop.create_future()
         if self._is_idle():
@@ -154,6 +183,8 @@ class Execution:
             if not self._changed.done() and (linger := self._linger()):
                 await self._listen(linger, self.host.leaving)
             if not self._changed.done() and self._is_idle():
+                if not self.host.is_dry and (lost := self.unreached.lost_signal(is_final=False)):
+                    self.diverge(lost)
                 detail = f"the function gave up its slot to wait for {', '.join(list(self.waits)[:3])}"
                 self.fail(SuspendedError(PARKED, detail, wait="journal", seen=self.journal.read))
         elif not self.waits:
@@ -214,6 +245,10 @@ class Execution:
     def fail(self, error: BaseException) -> None:
         """Ends the attempt with an error that the function does not see."""
         self.end(Ending(error=error))
+
+    def diverge(self, doubt: Doubt) -> None:
+        """Pauses the run."""
+        self.fail(DivergedError(doubt.key, doubt.reason, doubt.remedy))
 
     def gate(self, key: str) -> asyncio.Future[None]:
         """Returns a future that is done when the journal has a new entry with this key."""

@@ -195,6 +195,8 @@ class Flow:
         """Takes the run's oldest signal with this name, or waits for one. After `timeout`, it returns `None`."""
         fields = present(state="waiting", name=name, duration=milliseconds(timeout))
         entry = await self._call(name, key, lambda full_key: self._record(full_key, "signal", "", fields))
+        if entry["state"] == "timedOut" and timeout is None:
+            await self._branch.diverge(entry["key"], "has timed out, but now has no time limit")
         return None if entry["state"] == "timedOut" else Signal(entry.get("value"))
 
     async def call(self, name: str, input: Any = None, *, key: str | None = None) -> Any:

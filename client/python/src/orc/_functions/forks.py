@@ -14,15 +14,18 @@ async def join(parent: Branch, key: str, codes: Sequence[Code], limit: int | Non
     """Runs all branches to their end, and at most `limit` at a time."""
     await parent.find(key, "fork")
     fork = _Fork(parent, key, codes)
-    parent.execution.signals.expect_branches((branch.path for branch in fork.branches), is_racing=False)
+    unreached = parent.execution.unreached
     # A replay has to reach the branches behind those that wait.
     first_count = len(codes) if limit is None or parent.execution.host.is_dry else min(limit, len(codes))
     unstarted, running_count = iter(range(first_count, len(codes))), len(codes)
+    for branch in fork.branches[first_count:]:
+        unreached.set_aside(branch.path)
 
     def ended(_: Branch) -> None:
         nonlocal running_count
         running_count -= 1
         if (position := next(unstarted, None)) is not None:
+            unreached.take_up(fork.branches[position].path)
             fork.start(position, ended)
         elif not running_count:
             fork.resume()
@@ -48,8 +51,10 @@ async def race(parent: Branch, key: str, codes: Sequence[Code]) -> tuple[int, An
     else:
         head = {"key": key, "kind": "race", "state": "completed", "begunAfter": execution.journal.read}
         winner = await _find_winner(fork)
+        for loser in fork.branches[:winner] + fork.branches[winner + 1 :]:
+            execution.unreached.forget(loser.path)
         # If this race lies in a loser of another one, it ends here.
-        await parent.wait_for_permission(key)
+        await parent.wait_for_permission(key, is_guarded=True)
         await parent.write(head | {"value": b"%d" % winner}, winner)
         parent.take(execution.journal.latest[key])
     return winner, fork.results([fork.branches[winner]])[0]
@@ -57,7 +62,6 @@ async def race(parent: Branch, key: str, codes: Sequence[Code]) -> tuple[int, An
 
 async def _find_winner(fork: _Fork) -> int:
     contest = Race()
-    fork.parent.execution.signals.expect_branches((branch.path for branch in fork.branches), is_racing=True)
 
     def ended(_: Branch) -> None:
         contest.is_closing = True

@@ -53,8 +53,5 @@ class Host(ABC):
     def on_begin(self) -> None:  # noqa: B027
         """Notes that the function begins at its first line, also after a restart."""
 
-    def on_effects(self, key: str) -> None:  # noqa: B027
-        """Notes that a call is a step with effects."""
-
     def on_call(self, branch: str, key: str, *, is_counted: bool) -> None:  # noqa: B027
         """Notes that a branch has reached a call."""

@@ -18,6 +18,7 @@ class Journal:
         entry_count: How many entries a replay has to read.
         restart: The entry with which the journal begins, if the function has restarted.
         stopping: Why the function should clean up and end.
+        begun: The number of the `started` or `waiting` entry of each step with effects, call and wait for a signal.
     """
 
     def __init__(self) -> None:
@@ -29,7 +30,13 @@ class Journal:
         self.restart = restart
         self.entry_count = 0
         self.latest: dict[str, Entry] = {}
+        self.begun: dict[str, int] = {}
         self._earlier: list[Entry] = []
+        # For each fork, the branches in which an earlier run was cancelled, and those in which it took a signal.
+        self._cancelled: defaultdict[str, set[str]] = defaultdict(set)
+        self._signalled: defaultdict[str, set[str]] = defaultdict(set)
+        # The numbers of the earlier races that a cancel has decided.
+        self._cancelled_races: set[int] = set()
         # For each fork, the `waiting` entries below it that no race has dropped: their numbers and branches.
         self._waits: defaultdict[str, dict[int, str]] = defaultdict(dict)
         self._wait_keys: dict[int, str] = {}
@@ -44,7 +51,9 @@ class Journal:
         self.entry_count += 1
         self.latest[key] = entry
         if entry.get("earlier"):
-            self._earlier.append(entry)
+            self._add_earlier(entry)
+        if state == "started" or (state == "waiting" and kind in ("call", "signal")):
+            self.begun[key] = self.read
         if state == "waiting" and "/" in key:
             self._wait_keys[self.read] = key
             for fork, position in forks_above(key):
@@ -54,13 +63,30 @@ class Journal:
                 for fork, _ in forks_above(self._wait_keys.pop(number)):
                     del self._waits[fork][number]
 
+    def _add_earlier(self, entry: Entry) -> None:
+        self._earlier.append(entry)
+        key, kind, state = entry["key"], entry["kind"], entry["state"]
+        if kind == "race":
+            winner = str(entry.get("value", 0))
+            # A signal that a loser has returned to the run would arrive twice.
+            if winner in self._cancelled[key] and self._signalled[key] <= {winner}:
+                self._cancelled_races.add(entry["number"])
+        elif state == "cancelled" or (kind, state) == ("signal", "completed"):
+            for fork, position in forks_above(key):
+                (self._cancelled if state == "cancelled" else self._signalled)[fork].add(position)
+
     def find(self, key: str) -> Entry | None:
         """Returns the entry that counts for a call. A retry of the run forgets open waits and unhandled failures."""
         entry = self.latest.get(key)
         if entry is None or not entry.get("earlier"):
             return entry
-        is_failure = entry["state"] in ("failed", "cancelled")
+        is_failure = entry["state"] in ("failed", "cancelled") or entry["number"] in self._cancelled_races
         return None if entry["state"] == "waiting" or (is_failure and not self._has_dependent(entry)) else entry
+
+    def is_lost(self, key: str) -> bool:
+        """Whether a call is below a loser of a recorded race."""
+        races = ((self.find(fork), position) for fork, position in forks_above(key))
+        return any(race and race["kind"] == "race" and str(race.get("value", 0)) != own for race, own in races)
 
     def waits_of_losers(self, race: str, winner: int) -> list[int]:
         """Returns the `drop` of a race."""
@@ -70,7 +96,7 @@ class Journal:
         """A dependent entry belongs to another call of the failure's branch, or of a branch above it."""
         return any(
             begun_after >= failed["number"] and other != call
-            for branch, call in _calls_above(failed["key"])
+            for branch, call in calls_above(failed["key"])
             for begun_after, other in self._last_begun.get(branch, ())
         )
 
@@ -79,7 +105,7 @@ class Journal:
         """For each branch, the two calls below which an earlier run has begun its latest work."""
         begun: defaultdict[str, dict[str, int]] = defaultdict(dict)
         for entry in self._earlier:
-            for branch, call in _calls_above(entry["key"]) if entry["kind"] != "race" else ():
+            for branch, call in calls_above(entry["key"]) if entry["kind"] != "race" else ():
                 begun[branch][call] = max(begun[branch].get(call, 0), entry.get("begunAfter", 0))
         return {branch: heapq.nlargest(2, zip(calls.values(), calls)) for branch, calls in begun.items()}
 
@@ -90,7 +116,7 @@ def forks_above(key: str) -> Iterator[tuple[str, str]]:
     return (("/".join(segments[:end]), segments[end]) for end in range(1, len(segments), 2))
 
 
-def _calls_above(key: str) -> Iterator[tuple[str, str]]:
+def calls_above(key: str) -> Iterator[tuple[str, str]]:
     """Yields the path of each branch above a call, with the segment of the call or fork in it."""
     segments = key.split("/")
-    return (("/".join(segments[:end]), segments[end]) for end in range(0, len(segments), 2))
+    return (("/".join([*segments[:end], ""]), segments[end]) for end in range(0, len(segments), 2))

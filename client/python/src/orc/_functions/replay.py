@@ -67,25 +67,11 @@ class Replay(TracingHost):
         self._length: int = entries[-1]["number"] if entries else 0
         self._expected = expected
         self._patience = patience
-        self._with_effects: list[str] = []
 
     @property
     def unreached(self) -> str | None:
         """The first expected key that the function has not reached."""
         return next((key for key in self._expected if key not in self.reached), None)
-
-    def on_effects(self, key: str) -> None:
-        self._with_effects.append(key)
-
-    def find_renamed_effects(self) -> DivergedError | None:
-        """Finds a new step with effects that its branch calls while it has not reached a recorded one."""
-        recorded, missed = {entry["key"] for entry in self._entries}, set(self._expected) - self.reached
-        started = (entry["key"] for entry in self._entries if entry["state"] == "started" and entry["key"] in missed)
-        by_branch = {key.rpartition("/")[0]: key for key in reversed(list(started))}
-        for key in self._with_effects:
-            if key not in recorded and (old := by_branch.get(key.rpartition("/")[0])):
-                return DivergedError(old, f"has had its effects, which the new step {key} repeats if it replaces it")
-        return None
 
     async def replay(self, function: Task[..., Any], payload: Any) -> Ending | None:
         """Returns `None` if the function comes to a call without a result."""
@@ -110,7 +96,8 @@ class Replay(TracingHost):
 
 
 def reachable_keys(entries: Sequence[Entry], after: int = 0) -> list[str]:
-    """Returns the keys that unchanged code reaches: all after a number, except those of restarts and of lost races."""
+    """Returns the keys that unchanged code reaches: all that begin after a number, except restarts and losers."""
+    inherited = {each["key"] for each in entries if each["number"] <= after}
     winners = {each["key"]: str(each.get("value")) for each in entries if each["kind"] == "race"}
-    counted = (each["key"] for each in entries if each["number"] > after and each["kind"] != "restart")
+    counted = (each["key"] for each in entries if each["key"] not in inherited and each["kind"] != "restart")
     return [key for key in counted if all(winners.get(fork, own) == own for fork, own in forks_above(key))]

@@ -23,14 +23,15 @@ DIGITS = 6
 
 
 async def spend(branch: Branch, usd: float, explicit_key: str | None) -> None:
-    """Makes the two calls of one charge."""
+    """Makes the two calls of one charge. The money is gone, so a cancellation waits for the next call."""
     meter = branch.execution.meter
 
     async def promise(head: Fields) -> None:
         await branch.write({**head, "state": "completed", "value": json_bytes({"stepUsd": await meter.add(usd)})})
 
     async def record(key: str) -> Any:
-        return (await branch.replay(key, "step", await branch.digest(key, [usd]), promise))["value"]["stepUsd"]
+        entry = await branch.replay(key, "step", await branch.digest(key, [usd]), promise, ignores_stop=True)
+        return entry["value"]["stepUsd"]
 
     async def report(head: Fields) -> None:
         budgets = await meter.reach(total)
@@ -41,7 +42,7 @@ async def spend(branch: Branch, usd: float, explicit_key: str | None) -> None:
             await branch.write({**head, "state": "completed"})
 
     total = await branch.call("spend", explicit_key, record)
-    await branch.call("budget", explicit_key, lambda key: branch.replay(key, "step", "", report))
+    await branch.call("budget", explicit_key, lambda key: branch.replay(key, "step", "", report, ignores_stop=True))
 
 
 class Meter:

@@ -49,9 +49,9 @@ async def run_step(branch: Branch, key: str, step: Step) -> Any:
         convert = result_converter(step.function)
     except TypeError as error:
         await branch.refuse(f"the return type of {key}: {error}")
-    if step.has_effects:
-        branch.execution.host.on_effects(key)
-    entry = await branch.replay(key, "step", await branch.digest(key, step.arguments), begin)
+    entry = await branch.replay(
+        key, "step", await branch.digest(key, step.arguments), begin, has_effects=step.has_effects
+    )
     try:
         return convert(entry.get("value"))
     except (ValueError, TypeError, RecursionError) as error:

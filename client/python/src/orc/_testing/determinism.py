@@ -18,8 +18,6 @@ from .._worker.failures import find_task_error
 from .._worker.handlers import Task
 from .memory import MemoryJournal
 
-# The cost of a replay for each entry is quadratic. After this many replayed calls, the journal has to double first.
-REPLAYED_CALLS_MAX = 5000
 PATIENCE = 1.0
 ADVICE = "Read clocks, random numbers and other systems in steps, and let branches share no variables"
 
@@ -32,16 +30,18 @@ class NondeterminismError(AssertionError):
 
 
 class Auditor:
-    """Compares all executions of one version of a function."""
+    """Compares all executions of one version of a function. If it `is_quick`, the journal doubles between replays."""
 
-    def __init__(self, function: Task[..., Any], payload: Any, journal: MemoryJournal, encoder: Encoder) -> None:
+    def __init__(
+        self, function: Task[..., Any], payload: Any, journal: MemoryJournal, encoder: Encoder, *, is_quick: bool
+    ) -> None:
+        self._is_quick = is_quick
         self._function = function
         self._payload = payload
         self._journal = journal
         self._encoder = encoder
         # The entries up to this number come from other code, which this version may leave out.
         self._inherited = self._checked = journal.length
-        self._replayed_call_count = 0
         self._sequences: dict[str, list[str]] = {}
         self._discarded = self._count_discarded()
 
@@ -49,10 +49,9 @@ class Auditor:
         """Replays the journal up to each entry that is new."""
         discarded, entry_count = self._count_discarded(), len(self._journal.entries)
         while (checked_count := max(self._checked - discarded, 0)) < entry_count:
-            is_thorough = self._replayed_call_count < REPLAYED_CALLS_MAX
-            if not is_thorough and entry_count < 2 * checked_count:
+            if self._is_quick and entry_count < 2 * checked_count:
                 return
-            count = checked_count + 1 if is_thorough else entry_count
+            count = entry_count if self._is_quick else checked_count + 1
             await self._replay(count)
             self._checked = discarded + count
 
@@ -75,7 +74,6 @@ class Auditor:
         expected = reachable_keys(entries, self._inherited)
         replay = Replay(Context({"action": self._function.name}), self._encoder, entries, expected, PATIENCE)
         ending = await replay.replay(self._function, self._payload)
-        self._replayed_call_count += len(replay.reached)
         if ending and isinstance(ending.error, DivergedError):
             self.check_divergence(ending.error)
             # The real execution pauses at the same entry.
@@ -97,7 +95,7 @@ class Auditor:
         """Each branch has to make its calls in the order of all earlier executions."""
         if self._discarded != (discarded := self._count_discarded()):
             # The function has restarted, and the host still has the calls before that.
-            self._discarded, self._sequences, self._replayed_call_count = discarded, {}, 0
+            self._discarded, self._sequences = discarded, {}
             return
         for branch, sequence in host.sequences.items():
             known = self._sequences.get(branch, [])

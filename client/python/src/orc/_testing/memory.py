@@ -195,7 +195,7 @@ class MemoryJournal:
         return failure("CANCELLED", self.stopping or "") | {"state": "cancelled"}
 
     def retry(self) -> None:
-        """Continues the journal in a new run, which has none of the earlier run's waits and signals."""
+        """Continues the journal in a new run, which has the earlier run's signals, but none of its waits."""
         self.entries = [{**entry, "earlier": True} for entry in self.entries]
-        self.waits, self.mailbox, self._taken, self.stopping = {}, [], {}, None
+        self.waits, self.stopping = {}, None
         self._call_count = self._question_count = 0

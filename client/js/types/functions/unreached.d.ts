@@ -1,0 +1,88 @@
+import type { JournalEntry } from './entries.js';
+import type { Journal } from './journal.js';
+export type Claim = {
+    key: string;
+    /**
+     * Of the `started` or `waiting` entry.
+     */
+    number: number;
+    isSignal: boolean;
+    /**
+     * What twins have in common.
+     */
+    identity: string;
+};
+export type Doubt = {
+    /**
+     * The recorded key.
+     */
+    key: string;
+    reason: string;
+    remedy: string;
+    /**
+     * How the recorded call may run beside the new one.
+     */
+    overlap?: 'branch' | 'key';
+};
+export type Work = Omit<Claim, 'number'>;
+export type Lane = [segment: string, claims: Claim[]][];
+export declare class Unreached {
+    #private;
+    /** By key. @type {Map<string, Claim>} */
+    claims: Map<string, Claim>;
+    /** Whether a claim in another branch casts no doubt, because that branch may still reach it. */
+    trustsBranches: boolean;
+    /** @param {Journal} journal As it is before the first call. */
+    constructor(journal: Journal);
+    /**
+     * Notes that the code has made a recorded call.
+     * @param {JournalEntry} entry
+     */
+    reach({ key, kind, begunAfter }: JournalEntry): void;
+    /**
+     * Notes that a call has its result. Further work must depend on a failure, so that counts with its number.
+     * @param {JournalEntry} entry
+     */
+    read({ key, kind, state, number, begunAfter }: JournalEntry): void;
+    /**
+     * The `begunAfter` of a new call.
+     * @param {string} key
+     */
+    begunAfter(key: string): number;
+    /** @param {string} prefix Of a branch that waits for its turn in a `map`. */
+    setAside(prefix: string): void;
+    /** @param {string} prefix Of a branch that begins. */
+    takeUp(prefix: string): void;
+    /**
+     * Gives up the claims of a branch that has lost, or those of overlapping calls that an error may have ended.
+     * @param {string} prefix
+     */
+    forget(prefix: string, { keyedOnly }?: {
+        keyedOnly?: boolean | undefined;
+    }): void;
+    /**
+     * Notes a new wait or step with effects, and returns the doubt about it.
+     * @param {string} key
+     * @param {{ kind: string, digest?: string }} call
+     * @returns {Doubt | undefined}
+     */
+    begin(key: string, call: {
+        kind: string;
+        digest?: string;
+    }): Doubt | undefined;
+    /** The oldest doubt that has not ended. */
+    doubt(): Doubt | undefined;
+    /**
+     * Must be called before the function parks, and with `isFinal` before it returns or restarts.
+     * @param {{ isFinal: boolean }} options
+     * @returns {Doubt | undefined}
+     */
+    lostSignal({ isFinal }: {
+        isFinal: boolean;
+    }): Doubt | undefined;
+    /**
+     * The index yields the last claim that lies ahead, but a renamed step is the first.
+     * @param {Doubt} doubt
+     */
+    earliest(doubt: Doubt): Doubt;
+}
