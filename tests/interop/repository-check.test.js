@@ -194,10 +194,17 @@ for (const [name, start] of Object.entries({ "hub/shop": startGitHub, "lab/web/s
     [double.protection.strict, double.mergeMethod] = [true, "rebase_merge"];
     assert.equal((await merge()).status, "ok");
     if (start === startGitHub) {
-      double.protection.contexts.push("DCO");
+      const rules = async (text) => (await check(name)).checks.filter((each) => each.name === "rules" && text.test(each.message));
+      const named = async () => (await rules(/sign-offs/)).map(({ message }) => message.split("`")[1]);
+      assert.equal((await rules(/such as DCO would show only on an open pull request/)).length, 1);
+      double.repository.commit({ other: "1" }, "refs/heads/topic");
+      const { sha } = double.repository.addPull("topic", "");
+      const app = { id: 1, repository: name, head_sha: sha, check_suite: { id: 1 } };
+      double.state.checks.push({ ...app, name: "DCO", status: "completed", conclusion: "action_required" });
+      assert.deepEqual(await named(), ["DCO"]);
+      double.protection.contexts.push("license/cla");
       double.repository.commit({ ".github/semantic.yml": "titleOnly: true\n" });
-      const rules = (await check(name)).checks.filter((each) => each.name === "rules" && /sign-offs/.test(each.message));
-      assert.deepEqual(rules.map(({ message }) => message.split("`")[1]), [".github/semantic.yml", "DCO"]);
+      assert.deepEqual(await named(), [".github/semantic.yml", "DCO", "license/cla"]);
     }
     // The requests that test the token's rights are incomplete on purpose.
     assert.deepEqual(double.violations.filter((text) => !/^POST \S+\/(issues|pulls): /.test(text)), []);

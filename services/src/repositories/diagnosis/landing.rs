@@ -1,7 +1,7 @@
 //! The checks for the host's own CI and rules: each test, rule, permission and secret that would stop or endanger a
 //! landing.
 
-use std::collections::BTreeSet;
+use std::{cmp::Reverse, collections::BTreeSet};
 
 use orc_domain::{GitOrigin, RepositorySettings};
 use orc_internal::git_host::{ForkRules, Hindrance, HostError, HostKind, MergeMethod, MergeRules, Right};
@@ -12,6 +12,8 @@ use crate::repositories::host_ci::{HostCi, Workflow, file_name, formalities::is_
 
 /// The settings of the apps that check sign-offs and titles.
 const APP_FILES: [&str; 2] = [".github/dco.yml", ".github/semantic.yml"];
+/// How many open pull requests are searched for the checks of apps.
+const SAMPLED_PULLS_MAX: usize = 3;
 
 impl Host<'_> {
     fn ci(&self) -> HostCi<'_> {
@@ -201,7 +203,7 @@ impl Host<'_> {
         }
     }
 
-    /// Such a check rarely runs on the default branch, so its statuses are only one of the places that can show it.
+    /// Such a check rarely runs on the default branch. An app without settings shows only on pull requests.
     pub(super) async fn check_formalities(&self, sha: &str, findings: &mut Findings) {
         if !self.lands() || !self.files.opens_pull_requests {
             return;
@@ -209,13 +211,22 @@ impl Host<'_> {
         let (hosts, remote) = (self.hosts, self.remote);
         let mut names =
             BTreeSet::from_iter(hosts.required_checks(remote, &self.files.branch).await.unwrap_or_default());
-        let statuses = hosts.commit_statuses(remote, sha, None).await.unwrap_or_default();
-        names.extend(statuses.into_iter().map(|status| status.name));
+        let mut pulls = hosts.pull_requests(remote).await.unwrap_or_default();
+        pulls.sort_by_key(|pull| Reverse(pull.number));
+        for commit in pulls.iter().take(SAMPLED_PULLS_MAX).map(|pull| &*pull.sha).chain([sha]) {
+            let statuses = hosts.commit_statuses(remote, commit, None).await.unwrap_or_default();
+            names.extend(statuses.into_iter().map(|status| status.name));
+        }
         let workflows = hosts.active_workflows(remote).await.unwrap_or_default();
         names.extend(workflows.iter().map(|path| file_name(path).to_owned()));
         names.retain(|name| is_formality(name));
         for path in APP_FILES.into_iter().filter(|_| remote.kind == HostKind::GitHub) {
             names.extend(hosts.file(remote, sha, path).await.ok().flatten().map(|_| path.to_owned()));
+        }
+        if names.is_empty() && pulls.is_empty() && remote.kind == HostKind::GitHub {
+            let message = "no required check is about titles or commits. An app such as DCO would show only on an open \
+                           pull request, and there is none";
+            findings.pass("rules", message);
         }
         for name in names {
             findings.warn(
