@@ -20,7 +20,7 @@ pub struct Totals {
     pub evaluations: u64,
     /// Proposed `AdvanceTime` commands.
     pub alarms: u64,
-    /// How many times a run or task was reported as stuck. A value above 0 indicates a bug.
+    /// How many times a run or task was reported as stuck.
     pub stuck: u64,
     /// Tasks, cancellations and messages sent to components.
     pub deliveries: u64,

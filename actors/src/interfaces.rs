@@ -7,10 +7,10 @@ use futures::future::BoxFuture;
 pub use orc_domain::Leadership;
 use orc_domain::{
     ChildStart, ClusterConfig, Command, Component, ComponentId, Definition, DefinitionId, Effect, Event,
-    EventPage, Failure, ForEachItems, KeyRecord, Labels, NodeId, Outcome, Proposal, QueuedMessage, Recorded,
-    RetentionCursor, RetentionLimits, Rules, Run, RunId, Schedule, ScheduleId, ScheduleSpec, Snapshot, State,
-    StateKey, StepIx, Task, TaskId, Text, Timestamp, Unavailable, Unreadable, Workflow, WorkflowName,
-    WorkflowVersion,
+    EventPage, Failure, ForEachItems, HandlerWait, KeyRecord, Labels, NodeId, Outcome, Proposal,
+    QueuedMessage, Recorded, RetentionCursor, RetentionLimits, Rules, Run, RunId, Schedule, ScheduleId,
+    ScheduleSpec, Snapshot, State, StateKey, StepIx, Task, TaskId, Text, Timestamp, Unavailable, Unreadable,
+    Workflow, WorkflowName, WorkflowVersion,
 };
 use orc_workflow::{definition::Definitions, expression::WorkflowCall};
 use serde_json::Value;
@@ -50,7 +50,7 @@ pub trait ReplicatedState: Send + Sync + 'static {
     /// All effects that are still to be carried out.
     fn outstanding(&self) -> BoxFuture<'static, Vec<Effect>>;
     /// Describes each stuck run or task. Returns `None` if nothing has changed since the last report.
-    fn new_stuck_report(&self) -> BoxFuture<'static, Option<BTreeSet<Text>>>;
+    fn new_stuck_report(&self, waits: Vec<HandlerWait>) -> BoxFuture<'static, Option<BTreeSet<Text>>>;
     /// Returns `None` if the run has ended.
     fn run(&self, id: &RunId) -> Option<Arc<Run>>;
     /// Returns `None` if the task has ended.

@@ -229,6 +229,45 @@ pub struct LeadershipTransferred {
     pub leader: String,
 }
 
+/// The body of `PUT /cluster/time`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct AdvanceTime {
+    /// The time to reach. An earlier time only waits for the work that is under way.
+    pub time: crate::Timestamp,
+}
+
+impl AdvanceTime {
+    /// A request to reach this time.
+    #[must_use]
+    pub fn to(time: crate::Timestamp) -> Self {
+        Self { time }
+    }
+}
+
+/// The answer of `/cluster/time`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ClusterTime {
+    /// The time by which timers fire.
+    pub time: crate::Timestamp,
+    /// Why a `PUT` has not finished yet, such as a task that is running. Repeat the call while this is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waits_for: Option<String>,
+}
+
+impl ClusterTime {
+    /// An answer with these fields.
+    #[must_use]
+    pub fn new(time: crate::Timestamp, waits_for: Option<String>) -> Self {
+        Self { time, waits_for }
+    }
+}
+
 /// The answer to `POST /cluster/snapshot`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -72,6 +72,8 @@ pub enum Unfit {
     Halfway,
     /// The folder of the task's workspace is gone.
     FolderLost,
+    /// The worker's code cannot read the payload. Each other worker gets the task once, and the last one fails it.
+    Code,
 }
 
 /// The optional parameter of an attempt's heartbeat.
@@ -88,4 +90,26 @@ pub struct AttemptClock {
 
 impl crate::AddedQuery for AttemptClock {
     const NAMES: &'static [&'static str] = &["timeLeft"];
+}
+
+/// The body of `POST /tasks/{id}/awaits`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ReportWait {
+    /// The fencing token of the attempt.
+    pub token: u64,
+    /// The task or run for which the handler has waited longest.
+    pub id: String,
+}
+
+/// The answer to `POST /tasks/{id}/awaits`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct WaitReported {
+    /// The milliseconds after which a handler that still waits must report again.
+    pub again_after: u64,
 }

@@ -239,7 +239,9 @@ routes! {
     /// `POST` asks a person a question for an attempt, or reads the answer.
     TASK_QUESTIONS = "/api/v1/tasks/{id}/questions": POST [Work];
     /// `GET` reads the journal of a task. `POST` writes and reads it for an attempt.
-    TASK_JOURNAL = "/api/v1/tasks/{id}/journal": GET [Read], POST [Work];
+    TASK_JOURNAL = "/api/v1/tasks/{id}/journal": GET [Read, Run], POST [Work];
+    /// `POST` reports that the handler of an attempt waits for another task or a run.
+    TASK_AWAITS = "/api/v1/tasks/{id}/awaits": POST [Work];
     /// `POST` reports that an attempt is alive.
     TASK_HEARTBEAT = "/api/v1/tasks/{id}/heartbeat": POST [Work, Attempt];
     /// `GET` reads the cost of a task. `POST` reports what an attempt has spent, and reads its budgets.
@@ -371,6 +373,8 @@ routes! {
     CLUSTER_TRANSFER = "/api/v1/cluster/transfer-leadership": POST [Operate] "orc cluster transfer-leader";
     /// `POST` makes the responding node take a snapshot of its state.
     CLUSTER_SNAPSHOT = "/api/v1/cluster/snapshot": POST [Operate];
+    /// `GET` reads the cluster's time. `PUT` moves it forward, on a node of `orc dev --ephemeral`.
+    CLUSTER_TIME = "/api/v1/cluster/time": GET [Read], PUT [Operate];
     /// `POST` completes an upgrade. It switches the state machine to the newest rules version that all nodes
     /// support.
     CLUSTER_UPGRADE = "/api/v1/cluster/upgrade": POST [Operate];

@@ -77,6 +77,9 @@ pub struct ServerArgs {
     /// Stops when stdin is closed, so that the node exits with its parent process
     #[arg(long, hide = true)]
     pub exit_with_stdin: bool,
+    /// Lets tests move the time forward
+    #[arg(long, hide = true)]
+    pub movable_clock: bool,
 }
 
 /// Leaves out the flags that can hold an invitation.

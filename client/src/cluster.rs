@@ -9,14 +9,17 @@ use tokio::time::{Instant, sleep};
 
 use crate::http::Call;
 use crate::wire::{
-    AddNode, ArtifactCounts, ClusterReport, ClusterStatus, LeadershipTransferred, Membership, NodeReport,
-    Page, RemoveNodeQuery, RulesRaised, SnapshotMade, TransferLeadership, codes, paths,
+    AddNode, AdvanceTime, ArtifactCounts, ClusterReport, ClusterStatus, ClusterTime, LeadershipTransferred,
+    Membership, NodeReport, Page, RemoveNodeQuery, RulesRaised, SnapshotMade, Timestamp, TransferLeadership,
+    codes, paths,
 };
 use crate::{Client, Download, Error};
 
 /// How long a node holds a removal while files move.
 const REMOVAL_WAIT: Duration = Duration::from_secs(3);
 const REMOVAL_PAUSE: Duration = Duration::from_millis(100);
+/// How long a node may move its time before it answers.
+const ADVANCE_WAIT: Duration = Duration::from_secs(3);
 
 /// API methods that manage the cluster. See [`Client::cluster`]. To query a particular node, use a client
 /// that has only that node's address.
@@ -151,6 +154,37 @@ impl Cluster {
     /// Returns an [`Error`] if the call fails.
     pub async fn set_config<C: Serialize>(&self, config: &C) -> Result<Value, Error> {
         self.client.call(Call::mutation(Method::PUT, paths::CLUSTER_CONFIG).json(config)?).await
+    }
+
+    /// Reads the time by which the cluster fires its timers.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn time(&self) -> Result<Timestamp, Error> {
+        Ok(self.client.call::<ClusterTime>(Call::get(paths::CLUSTER_TIME)).await?.time)
+    }
+
+    /// Moves the time of `orc dev --ephemeral` forward, from timer to timer, and waits for the tasks that run on the
+    /// way. `on_progress` gets the state about every two seconds. Returns the new time.
+    ///
+    /// # Errors
+    /// Returns `INVALID_TRANSITION` for any other cluster, and an [`Error`] if a call fails.
+    pub async fn advance_time(
+        &self,
+        by: Duration,
+        mut on_progress: impl FnMut(&ClusterTime),
+    ) -> Result<Timestamp, Error> {
+        let request =
+            AdvanceTime::to(Timestamp(self.time().await?.0.saturating_add(crate::wait::millis(by))));
+        loop {
+            let call =
+                Call::mutation(Method::PUT, paths::CLUSTER_TIME).json(&request)?.server_wait(ADVANCE_WAIT);
+            let reached: ClusterTime = self.client.call(call).await?;
+            if reached.waits_for.is_none() {
+                return Ok(reached.time);
+            }
+            on_progress(&reached);
+        }
     }
 
     /// Makes the responding node take a snapshot of its state, so that it can shorten its log.

@@ -18,6 +18,7 @@ use crate::wire::{
     Priority, Raw, Reason, RepeatQuery, RerunRun, RetryRun, RunCauseQuery, RunChanged, RunGraph, RunReport,
     RunStarted, RunStatus, RunSummary, RunView, RunsQuery, StartRun, StepView, headers, paths,
 };
+use crate::worker::wait_reports::{FIRST_REPORT, is_in_handler, reported};
 use crate::{Client, Error};
 
 /// The workflow that a run executes.
@@ -573,7 +574,9 @@ impl IntoFuture for RunWait {
             let id = match self.target {
                 WaitTarget::Run(id) => id,
                 WaitTarget::Start(start) => {
-                    let wait = self.timeout.map_or(LONG_POLL_MAX, |timeout| timeout.min(LONG_POLL_MAX));
+                    // A handler needs the run's id to report its wait.
+                    let longest = if is_in_handler() { FIRST_REPORT } else { LONG_POLL_MAX };
+                    let wait = self.timeout.map_or(longest, |timeout| timeout.min(longest));
                     let view = start_and_wait(&self.client, shaped(start.call()?), wait).await?;
                     if view.status.is_terminal() {
                         return Ok(RunResult { view });
@@ -583,9 +586,8 @@ impl IntoFuture for RunWait {
             };
             let poll = shaped(Call::get(paths::fill(paths::RUN_WAIT, &id)));
             let ended = |view: &RunView| view.status.is_terminal();
-            wait_until(&self.client, &id, poll, begun, self.timeout, ended)
-                .await
-                .map(|view| RunResult { view })
+            let view = reported(&id, wait_until(&self.client, &id, poll, begun, self.timeout, ended)).await?;
+            Ok(RunResult { view })
         })
     }
 }

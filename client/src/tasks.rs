@@ -19,6 +19,7 @@ use crate::wire::{
     SelectDead, TaskChanged, TaskRequeued, TaskScheduled, TaskStatus, TaskView, TasksDropped, TasksQuery,
     TasksRequeued, TasksScheduled, When, paths,
 };
+use crate::worker::wait_reports::reported;
 use crate::{Client, Error};
 
 /// API methods that manage tasks. See [`Client::tasks`].
@@ -479,9 +480,12 @@ impl IntoFuture for TaskWait {
         Box::pin(async move {
             let path = paths::fill(paths::TASK_WAIT, &self.id);
             let ended = |view: &TaskView| view.status.is_terminal();
-            wait_until(&self.client, &self.id, Call::get(path), Instant::now(), self.timeout, ended)
-                .await
-                .map(|view| TaskResult { view })
+            reported(
+                &self.id,
+                wait_until(&self.client, &self.id, Call::get(path), Instant::now(), self.timeout, ended),
+            )
+            .await
+            .map(|view| TaskResult { view })
         })
     }
 }

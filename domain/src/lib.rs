@@ -172,4 +172,5 @@ pub use crate::state::indexes::{Counts, StuckSearch};
 pub use crate::state::listed::{Facet, Listed};
 pub use crate::state::scheduling::{Obstacle, Obstacles};
 pub use crate::state::table::{Change, Row, Table};
+pub use crate::state::waiting_handlers::{AwaitedWork, HandlerWait};
 pub use crate::state::{AnswerRecord, Journal, Meta, State};

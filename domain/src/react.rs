@@ -304,6 +304,11 @@ pub(crate) fn effects_of(state: &State, event: &Event) -> Option<Effect> {
             _ => None,
         },
         Event::TaskCancelRequested { task, reason, .. } => cancel_attempt(state, task, reason),
+        Event::Journal(event)
+            if let JournalEvent::Changed { task, change: JournalChange::HeldBack } = &**event =>
+        {
+            cancel_attempt(state, task, &"the run is paused after a restore".into())
+        }
         Event::AttemptStopping { task, overdue } => cancel_attempt(state, task, &overdue.failure.message),
         Event::AttemptFailed { task, failure, .. }
             if crate::decide::TIMEOUT_CODES.contains(&&*failure.code)

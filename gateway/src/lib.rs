@@ -93,6 +93,7 @@ pub struct Gateway {
     batches: Batches,
     exports_traces: bool,
     is_founder: bool,
+    movable_clock: Option<cluster::time::MovableClock>,
     actors: OnceLock<Actors>,
     phase: tokio_watch::Sender<Phase>,
     started: Instant,
@@ -109,6 +110,8 @@ pub struct GatewaySettings {
     pub exports_traces: bool,
     /// Whether this start of the node sets up a new cluster.
     pub is_founder: bool,
+    /// Whether tests may move the time forward.
+    pub has_movable_clock: bool,
 }
 
 /// The handles of the actors, which exist once the node has started.
@@ -126,6 +129,8 @@ pub struct Actors {
     /// The newest version of the rules that this node supports.
     pub rules: Rules,
     pub jobs: Jobs,
+    /// The number of the last event for which this node, as the leader, has started runs and woken steps.
+    pub followed_seq: Arc<std::sync::atomic::AtomicU64>,
 }
 
 /// The phases of a node's life, in order.
@@ -172,6 +177,7 @@ impl Gateway {
             batches: Batches::default(),
             exports_traces: settings.exports_traces,
             is_founder: settings.is_founder,
+            movable_clock: settings.has_movable_clock.then(Default::default),
             actors: OnceLock::new(),
             phase: tokio_watch::Sender::new(Phase::Starting),
             started: Instant::now(),

@@ -90,7 +90,8 @@ async fn run(verbose: u8, args: &ServerArgs) -> Result<(), Failure> {
 }
 
 async fn run_with(layers: &Layers, args: &ServerArgs) -> Result<(), Failure> {
-    let config = ServerConfig::of_layers(layers).map_err(config_failure)?;
+    let mut config = ServerConfig::of_layers(layers).map_err(config_failure)?;
+    config.has_movable_clock = args.movable_clock;
     match config.log_format {
         LogFormat::Text => config.notes.iter().for_each(|text| note(&format!("note: {text}"))),
         LogFormat::Json => config.notes.iter().for_each(|text| tracing::info!("{text}")),

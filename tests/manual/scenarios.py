@@ -126,6 +126,11 @@ def events(session: Session) -> None:
     session.run("orc runs watch @last")
 
 
+@page("docs/guides/testing-workflows.md")
+def testing_workflows(session: Session) -> None:
+    session.sandbox.provide_python_library()
+
+
 @page("docs/guides/functions.md")
 def functions(session: Session) -> None:
     session.sandbox.provide_python_library()

@@ -112,7 +112,7 @@ def main(folder: Path) -> None:
         store_state_and_workflows()
         actions = ["--allow=echo,run", "--agent=editor=tee notes"]
         cluster.start_worker("worker", *actions, "--workspaces", processes.data("work"))
-        ended = [*finish_work(), cancel_by_hook()]
+        ended = [*finish_work(), cancel_by_hook(), *continue_item()]
         started = {"change": start("change", CHANGE, workspace=True), "question": park_at_budget()}
         started["function"], journal = park_function()
         started["batch"], absent = signal_by_key(), leave_deployment()
@@ -227,6 +227,28 @@ def park_function() -> tuple[str, str]:
     call("POST", f"/tasks/{task['taskId']}/fail?wait=journal&seen=6", report)
     call("DELETE", "/components/coder")
     return run, journal
+
+
+def continue_item() -> list[str]:
+    """Retries an item whose function has begun a step with effects. Returns the paths of the retry and the journal."""
+
+    def attempt() -> tuple[str, int]:
+        [task] = until("the task is delivered", lambda: call("POST", "/components/payer/poll", {"wait": 1000})["tasks"])
+        return f"/tasks/{task['taskId']}", task["token"]
+
+    call("PUT", "/components/payer", {"capabilities": ["pay"]})
+    run = start("items", [{"foreach": {"items": "['a']"}, "steps": [{"action": "pay"}]}])
+    task, token = attempt()
+    entry = {"key": "charge#0", "kind": "step", "state": "started"}
+    call("POST", f"{task}/journal", {"token": token, "entries": [entry]})
+    call("POST", f"{task}/fail", {"token": token, "error": {"code": "BUG", "message": "stops", "retryable": False}})
+    call("GET", f"/runs/{run}/wait?timeout=20000")
+    retry = call("POST", f"/runs/{run}/retry", {})["runId"]
+    task, token = attempt()
+    call("POST", f"{task}/complete", {"token": token, "output": 1})
+    call("GET", f"/runs/{retry}/wait?timeout=20000")
+    call("DELETE", "/components/payer")
+    return [f"/runs/{retry}", f"/runs/{retry}/children", f"{task}/journal"]
 
 
 def signal_by_key() -> str:

@@ -4,6 +4,7 @@
 
 mod check;
 mod connect;
+mod handler_waits;
 mod heartbeats;
 mod inbox;
 mod messages;

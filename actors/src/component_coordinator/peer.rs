@@ -3,7 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use orc_domain::{ComponentId, HeldAttempt, Json, NodeId, Unavailable};
+use orc_domain::{ComponentId, HandlerWait, HeldAttempt, Json, NodeId, Unavailable};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -48,6 +48,8 @@ pub(super) enum Request {
         #[serde(default)]
         attempt: Option<HeldAttempt>,
     },
+    /// This request goes to the leader.
+    HandlerWaits(HandlerWait),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -100,6 +102,10 @@ impl SessionRegistry {
             }
             Ok(Request::Heartbeat { component, attempt }) => {
                 Response::Heard(self.record_heartbeat_here(&component, attempt.as_ref()))
+            }
+            Ok(Request::HandlerWaits(wait)) => {
+                self.keep_wait(wait);
+                Response::Heard(true)
             }
             Err(error) => {
                 tracing::warn!(%error, "a request of another node cannot be decoded");

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 
 use super::{
+    handler_waits::HandlerWaits,
     messages::Pending,
     order::{Cancel, Delivery, Goodbye, Order},
     poll::PollSessions,
@@ -54,6 +55,7 @@ pub(crate) struct SessionRegistry {
     pub(super) timeouts: Mutex<BTreeMap<ComponentId, u32>>,
     /// The nodes whose sessions the leader is currently ending.
     pub(super) ending_nodes: Mutex<BTreeSet<NodeId>>,
+    pub(super) handler_waits: Mutex<HandlerWaits>,
 }
 
 impl SessionRegistry {
@@ -80,6 +82,7 @@ impl SessionRegistry {
             orphans: Mutex::default(),
             timeouts: Mutex::default(),
             ending_nodes: Mutex::default(),
+            handler_waits: Mutex::default(),
         }
     }
 

@@ -3,7 +3,12 @@
 
 mod health;
 
-use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
+use std::{
+    cell::RefCell,
+    rc::Rc,
+    sync::{Arc, atomic::AtomicU64},
+    time::Duration,
+};
 
 use actix::prelude::*;
 use orc_runtime::{BackgroundThread, jobs::Jobs};
@@ -33,6 +38,8 @@ pub struct Handles {
     pub coordinator: CoordinatorHandle,
     pub state_manager: StateManagerHandle,
     pub health: HealthHandle,
+    /// The number of the last event for which this node, as the leader, has started runs and woken steps.
+    pub followed_seq: Arc<AtomicU64>,
     registry: Arc<SessionRegistry>,
     stop: oneshot::Sender<()>,
     thread: BackgroundThread,
@@ -42,7 +49,10 @@ pub struct Handles {
 impl Handles {
     /// Starts the jobs of the [`WorkflowManager`] and the [`StateManager`]. See docs/internals/decisions/055.
     pub fn start_jobs(&self, jobs: &Jobs, events: Arc<dyn TriggerSource>, rows: Arc<dyn UpkeepSource>) {
-        self.spawn_for_leader(jobs, "triggers", events, triggers::follow);
+        let seq = self.followed_seq.clone();
+        self.spawn_for_leader(jobs, "triggers", events, move |state, proposer| {
+            triggers::follow(state, proposer, seq.clone())
+        });
         self.spawn_for_leader(jobs, "retention", rows.clone(), retention::enforce);
         self.spawn_for_leader(jobs, "stateSnapshots", rows, snapshots::run);
     }
@@ -52,12 +62,13 @@ impl Handles {
         jobs: &Jobs,
         name: &'static str,
         state: Arc<S>,
-        work: fn(Arc<S>, ProposerHandle) -> F,
+        work: impl Fn(Arc<S>, ProposerHandle) -> F + Clone + Send + Sync + 'static,
     ) where
         S: ReplicatedState + ?Sized,
         F: Future<Output = ()> + Send + 'static,
     {
         jobs.spawn(name, (state, self.proposer.clone()), move |(state, proposer)| {
+            let work = work.clone();
             while_leader(state.leadership(), move |_| work(state.clone(), proposer.clone()))
         });
     }
@@ -137,6 +148,7 @@ impl Orchestrator {
             coordinator,
             state_manager,
             health,
+            followed_seq: Arc::default(),
             registry,
             stop,
             thread,
@@ -151,17 +163,16 @@ fn leader_only_members(
     coordinator: &CoordinatorHandle,
     gauges: &Arc<Gauges>,
 ) -> Vec<SupervisedActor> {
-    let coordinator = coordinator.clone();
-    let parts = || (state.clone(), propose.clone(), gauges.clone());
+    let parts = || (state.clone(), propose.clone(), coordinator.clone(), gauges.clone());
     let (manager, scheduler) = (parts(), parts());
     vec![
         with_leadership("WorkflowManager", move || {
-            let (state, propose, gauges) = manager.clone();
-            WorkflowManager::new(state, propose, coordinator.clone(), gauges)
+            let (state, propose, coordinator, gauges) = manager.clone();
+            WorkflowManager::new(state, propose, coordinator, gauges)
         }),
         with_leadership("TaskScheduler", move || {
-            let (state, propose, gauges) = scheduler.clone();
-            TaskScheduler::new(state, propose, gauges)
+            let (state, propose, coordinator, gauges) = scheduler.clone();
+            TaskScheduler::new(state, propose, coordinator, gauges)
         }),
     ]
 }

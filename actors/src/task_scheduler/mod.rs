@@ -1,17 +1,17 @@
 //! The timer of the cluster, which runs on the leader. It proposes `AdvanceTime` when the earliest deadline
-//! in the state is due, and runs the schedule planner. It also reports stuck runs and tasks, which would
-//! indicate a bug.
+//! in the state is due, and runs the schedule planner. It also reports work that cannot continue.
 
 mod planner;
 
 use std::{sync::Arc, time::Duration};
 
 use actix::prelude::*;
-use orc_domain::{Command, ComponentStatus, Effect, Rules, Timestamp};
+use orc_domain::{Command, ComponentStatus, Effect, HandlerWait, Rules, Timestamp};
 use tokio::{sync::watch, time::Instant};
 
 use self::planner::Planner;
 use crate::{
+    CoordinatorHandle,
     gauges::{Gauges, count},
     interfaces::ReplicatedState,
     proposer::ProposerHandle,
@@ -29,6 +29,7 @@ const RENEWALS_MAX: usize = 24;
 
 pub struct TaskScheduler {
     clock: Clock,
+    coordinator: CoordinatorHandle,
     is_leader: watch::Sender<bool>,
 }
 
@@ -43,21 +44,26 @@ impl TaskScheduler {
     pub(crate) fn new(
         state: Arc<dyn ReplicatedState>,
         proposer: ProposerHandle,
+        coordinator: CoordinatorHandle,
         gauges: Arc<Gauges>,
     ) -> Self {
         let clock = Clock { state, proposer, gauges };
-        TaskScheduler { clock, is_leader: watch::Sender::new(false) }
+        TaskScheduler { clock, coordinator, is_leader: watch::Sender::new(false) }
     }
 
     /// Schedules the next search for stuck runs and tasks. Only the leader searches, at the configured
-    /// interval.
-    fn sweep_later(&mut self, ctx: &mut Context<Self>) {
-        ctx.run_later(self.clock.state.config().deadlock_interval, |scheduler, ctx| {
-            if *scheduler.is_leader.borrow() {
-                ctx.spawn(scheduler.clock.clone().sweep().into_actor(scheduler));
+    /// interval. A shorter interval applies without waiting for the end of the old one.
+    fn sweep_later(&mut self, ctx: &mut Context<Self>, waited: Duration) {
+        let left = self.clock.state.config().deadlock_interval.saturating_sub(waited);
+        if left.is_zero() {
+            let waits = self.coordinator.handler_waits();
+            if *self.is_leader.borrow() {
+                ctx.spawn(self.clock.clone().sweep(waits).into_actor(self));
             }
-            scheduler.sweep_later(ctx);
-        });
+            return self.sweep_later(ctx, Duration::ZERO);
+        }
+        let pause = left.min(SLEEP_MAX);
+        ctx.run_later(pause, move |scheduler, ctx| scheduler.sweep_later(ctx, waited + pause));
     }
 }
 
@@ -146,8 +152,8 @@ impl Clock {
     }
 
     /// Reports stuck runs and tasks, unless nothing has changed since the last report.
-    async fn sweep(self) {
-        let Some(found) = self.state.new_stuck_report().await else { return };
+    async fn sweep(self, waits: Vec<HandlerWait>) {
+        let Some(found) = self.state.new_stuck_report(waits).await else { return };
         for work in &found {
             count(&self.gauges.stuck);
             tracing::error!(%work, "deadlock detected: nothing can continue this work");
@@ -175,7 +181,7 @@ impl Actor for TaskScheduler {
 
     fn started(&mut self, ctx: &mut Self::Context) {
         ctx.spawn(self.clock.clone().run(self.is_leader.subscribe()).into_actor(self));
-        self.sweep_later(ctx);
+        self.sweep_later(ctx, Duration::ZERO);
         let planner = Planner { state: self.clock.state.clone(), proposer: self.clock.proposer.clone() };
         ctx.spawn(planner.run(self.is_leader.subscribe()).into_actor(self));
     }

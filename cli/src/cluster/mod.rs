@@ -14,8 +14,8 @@ use clap::{Args, Subcommand};
 use orc_client::{
     Client, Cluster,
     wire::{
-        AddNode, ArtifactCounts, ClusterNode, ClusterReport, ClusterStatus, CreateInvitation, Membership,
-        NodeRole, RemoveNodeQuery,
+        AddNode, ArtifactCounts, ClusterNode, ClusterReport, ClusterStatus, ClusterTime, CreateInvitation,
+        Membership, NodeRole, RemoveNodeQuery,
     },
 };
 use orc_internal::json_text;
@@ -29,7 +29,7 @@ use crate::{
     confirm::confirm,
     connect::{client, with_timeout},
     output::{
-        Column, column, spare_column, style, text_column,
+        Column, column, note, spare_column, style, text_column,
         watch::{Frame, watch},
         wide,
     },
@@ -96,6 +96,13 @@ pub enum ClusterCommand {
     /// Creates a snapshot of a node's state
     #[command(after_help = "Example:\n  orc cluster snapshot --addr http://127.0.0.1:7421")]
     Snapshot,
+    /// Skips time in `orc dev --ephemeral`, to test a workflow with long waits
+    #[command(after_help = "Example:\n  orc cluster advance-time 30d")]
+    AdvanceTime {
+        /// How far the time moves
+        #[arg(value_parser = values::duration)]
+        duration: Duration,
+    },
     /// Writes the state of a node to a file
     #[command(
         after_help = "Examples:\n  orc cluster backup orc.backup\n  orc cluster backup orc.backup --stale --addr http://127.0.0.1:7421"
@@ -211,6 +218,19 @@ async fn execute(
             let made = cluster.snapshot().await?;
             out.item(&made, &made.snapshot.to_string(), || {
                 format!("A snapshot at log index {}", made.snapshot)
+            })
+        }
+        ClusterCommand::AdvanceTime { duration } => {
+            let progress = |reached: &ClusterTime| {
+                note(&format!(
+                    "at {}: waiting for {}",
+                    reached.time,
+                    reached.waits_for.as_deref().unwrap_or_default()
+                ));
+            };
+            let time = cluster.advance_time(duration, progress).await?;
+            out.item(&ClusterTime::new(time, None), &time.to_string(), || {
+                format!("The cluster's time is {time}")
             })
         }
         ClusterCommand::Backup(args) => backup::backup(global, out, &cluster, node, &args).await,

@@ -139,6 +139,9 @@ impl Plan {
         if self.is_new && options.access == Some(Access::On) {
             flags.extend(["--access", "on"].map(str::to_owned));
         }
+        if self.temporary && self.nodes.len() == 1 {
+            flags.push("--movable-clock".to_owned());
+        }
         flags.extend(options.server_flags.iter().cloned());
         flags
     }

@@ -122,7 +122,7 @@ function noVerdictOf(error) {
   const { wait, unfit } = error?.[NO_VERDICT] ?? {};
   return {
     wait: wait === "time" ? wait : void 0,
-    unfit: unfit === "beforeStart" || unfit === "halfway" ? unfit : void 0
+    unfit: ["beforeStart", "halfway", "code"].includes(unfit) ? unfit : void 0
   };
 }
 function usage(detail, cause) {
@@ -790,6 +790,7 @@ __export(index_exports, {
   Client: () => Client,
   ComponentCoordinator: () => ComponentCoordinator,
   ComponentState: () => ComponentState,
+  DevCluster: () => DevCluster,
   FunctionTest: () => FunctionTest,
   MessageType: () => MessageType,
   OrcError: () => OrcError,
@@ -1030,6 +1031,10 @@ async function loadPlatform() {
   return isNode ? Promise.resolve().then(() => (init_node(), node_exports)) : browser_exports;
 }
 __name(loadPlatform, "loadPlatform");
+function createAsyncStorage() {
+  return isNode ? new (process.getBuiltinModule("node:async_hooks")).AsyncLocalStorage() : void 0;
+}
+__name(createAsyncStorage, "createAsyncStorage");
 function environment(name) {
   return isNode && process.env[name]?.trim() || void 0;
 }
@@ -1304,6 +1309,57 @@ __name(unknownOutcome, "unknownOutcome");
 // src/client/waits.js
 init_errors();
 init_time();
+
+// src/client/wait-reports.js
+init_time();
+var FIRST_REPORT = 1e3;
+var FAILURE_PAUSE = 1e4;
+var reporters = createAsyncStorage();
+var WaitReporter = class {
+  static {
+    __name(this, "WaitReporter");
+  }
+  #post;
+  /** Oldest first. @type {Set<{ id: string }>} */
+  #waits = /* @__PURE__ */ new Set();
+  /** Set while a report is due or on its way. @type {(() => void) | undefined} */
+  #cancel;
+  /** @param {(id: string) => Promise<{ againAfter: number }>} post */
+  constructor(post) {
+    this.#post = post;
+  }
+  /** @param {string} id */
+  begin(id) {
+    const wait = { id };
+    this.#waits.add(wait);
+    if (!this.#cancel) this.#reportAfter(FIRST_REPORT);
+    return () => {
+      this.#waits.delete(wait);
+      if (this.#waits.size > 0) return;
+      this.#cancel?.();
+      this.#cancel = void 0;
+    };
+  }
+  /** @param {number} delay */
+  #reportAfter(delay) {
+    const cancel = after(delay, async () => {
+      const [{ id }] = this.#waits;
+      const { againAfter } = await this.#post(id).catch(() => ({ againAfter: FAILURE_PAUSE }));
+      if (this.#cancel === cancel) this.#reportAfter(againAfter);
+    });
+    this.#cancel = cancel;
+  }
+};
+function withWaitReports(post, handler) {
+  return reporters ? reporters.run(new WaitReporter(post), handler) : handler();
+}
+__name(withWaitReports, "withWaitReports");
+function beginWait(id) {
+  return reporters?.getStore()?.begin(id);
+}
+__name(beginWait, "beginWait");
+
+// src/client/waits.js
 var END_STATUSES = ["completed", "failed", "cancelled", "timed_out"];
 var LONG_POLL_MAX = 2e4;
 var LONG_POLLS_MAX = isNode ? 4 : 1;
@@ -1342,6 +1398,7 @@ var Waits = class {
     checkTimeout(timeout);
     const deadline = performance.now() + timeout;
     this.#count++;
+    const endWait = beginWait(id);
     try {
       for (; ; ) {
         const view = await this.#next(id, `${path2}/wait`, Math.max(deadline - performance.now(), 0), signal);
@@ -1353,6 +1410,7 @@ var Waits = class {
         await sleep(backoff(1), signal);
       }
     } finally {
+      endWait?.();
       if (--this.#count === 0) this.#stopLanes();
     }
   }
@@ -2498,6 +2556,130 @@ function transportOf(client) {
 }
 __name(transportOf, "transportOf");
 
+// src/client/dev-cluster.js
+init_errors();
+
+// src/functions/values.js
+init_errors();
+init_json();
+
+// src/functions/entries.js
+var VALUE_BYTES_MAX = 256 * 1024;
+var KEY_BYTES_MAX = 512;
+var WRITTEN_MAX = 256;
+var WRITE_BYTES_MAX = 1024 * 1024;
+function isRestart({ kind, state }) {
+  return kind === "restart" && state === "completed";
+}
+__name(isRestart, "isRestart");
+
+// src/functions/values.js
+var UNITS = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5 };
+var ESCAPES = /\\\\|\\ud[89a-f][\da-f]{2}/g;
+var encoder = new TextEncoder();
+function throughJson(value, subject, { code = "INVALID_PAYLOAD", isStored = false } = {}) {
+  let json;
+  try {
+    json = writeJson(value) ?? "null";
+  } catch (error) {
+    throw finalError(code, `${subject} has no JSON form: ${messageOf(error)}`);
+  }
+  if (isStored && exceeds(json, VALUE_BYTES_MAX)) {
+    const sizes = `${bytesOf(json)} bytes, and the limit is ${VALUE_BYTES_MAX}`;
+    throw finalError("RESULT_TOO_LARGE", `${subject} has ${sizes}: store it, and pass on a reference`);
+  }
+  return JSON.parse(json.replace(ESCAPES, (found) => found === "\\\\" ? found : "\uFFFD"));
+}
+__name(throughJson, "throughJson");
+function millisOf(duration, subject) {
+  if (typeof duration === "number" && Number.isSafeInteger(Math.ceil(duration)))
+    return Math.max(0, Math.ceil(duration));
+  if (typeof duration === "string" && /^(\d+(\.\d+)? *(ms|[smhd]) *)+$/.test(duration)) {
+    const parts = [...duration.matchAll(/([\d.]+) *(ms|[smhd])/g)];
+    const millis = parts.reduce((sum, [, number, unit]) => sum + Number(number) * UNITS[unit], 0);
+    if (Number.isSafeInteger(Math.round(millis))) return Math.round(millis);
+  }
+  const shown = typeof duration === "string" ? JSON.stringify(duration) : String(duration);
+  throw misuse(`${subject} is ${shown}, but must be milliseconds, or text such as "30s" or "7d"`);
+}
+__name(millisOf, "millisOf");
+function bytesOf(text) {
+  return encoder.encode(text).length;
+}
+__name(bytesOf, "bytesOf");
+function exceeds(text, bytesMax) {
+  return text.length * 3 > bytesMax && bytesOf(text) > bytesMax;
+}
+__name(exceeds, "exceeds");
+function finalError(code, message) {
+  return new TaskError(code, message, { retryable: false });
+}
+__name(finalError, "finalError");
+function misuse(message) {
+  return finalError("FLOW_MISUSED", message);
+}
+__name(misuse, "misuse");
+var StepError = class extends TaskError {
+  static {
+    __name(this, "StepError");
+  }
+  /**
+   * @param {string} key
+   * @param {{ code: string, message: string }} failure
+   */
+  constructor(key, { code, message }) {
+    super(code, message, { retryable: false });
+    this.name = "StepError";
+    this.key = key;
+  }
+};
+
+// src/client/dev-cluster.js
+var DevCluster = class _DevCluster {
+  static {
+    __name(this, "DevCluster");
+  }
+  #stop;
+  /** Starts the program that `ORC_BIN` names, or else `orc` from the `PATH`. */
+  static async start() {
+    const { url, stop } = await (await loadPlatform()).startDevCluster(void 0);
+    return new _DevCluster(url, stop);
+  }
+  /**
+   * @private
+   * @param {string} url
+   * @param {() => Promise<void>} stop
+   */
+  constructor(url, stop) {
+    this.url = url;
+    this.client = new Client({ url });
+    this.#stop = stop;
+  }
+  /**
+   * Skips time from timer to timer, and waits for the tasks that run on the way. Returns the new time.
+   * @param {string | number} duration Such as `30d`, or milliseconds.
+   * @param {{ timeout?: number }} [options] The real milliseconds that this may take.
+   */
+  async advance(duration, { timeout = 3e5 } = {}) {
+    const deadline = performance.now() + timeout;
+    const { time } = await this.client.request("GET", "/cluster/time");
+    const body = { time: new Date(Date.parse(time) + millisOf(duration, "advance")).toISOString() };
+    for (; ; ) {
+      const reached = await this.client.request("PUT", "/cluster/time", { body });
+      if (!reached.waitsFor) return new Date(reached.time);
+      if (performance.now() > deadline) {
+        const detail = `the time has reached ${reached.time}, and waits for ${reached.waitsFor}`;
+        throw new OrcError("DEADLINE_EXCEEDED", detail, { hint: "let that work end, or raise `timeout`" });
+      }
+    }
+  }
+  /** Stops the cluster, and deletes its data. */
+  async stop() {
+    await this.client.close();
+    await this.#stop();
+  }
+};
+
 // src/orchestrator/index.js
 init_errors();
 
@@ -2571,7 +2753,7 @@ __name(isError, "isError");
 
 // src/worker/protocol.js
 var MESSAGE_LENGTH_MAX = 4096;
-var encoder = new TextEncoder();
+var encoder2 = new TextEncoder();
 function encodeResult(value, bytesMax) {
   let json;
   try {
@@ -2581,7 +2763,7 @@ function encodeResult(value, bytesMax) {
       retryable: false
     });
   }
-  const bytes = json.length * 3 > bytesMax ? encoder.encode(json).length : json.length;
+  const bytes = json.length * 3 > bytesMax ? encoder2.encode(json).length : json.length;
   if (bytes <= bytesMax) return json;
   const message = `the result has ${bytes} bytes, the limit is ${bytesMax}`;
   throw new TaskError("INVALID_OUTPUT", message, { retryable: false });
@@ -2658,16 +2840,6 @@ __name(defer, "defer");
 // src/functions/branch.js
 init_time();
 
-// src/functions/entries.js
-var VALUE_BYTES_MAX = 256 * 1024;
-var KEY_BYTES_MAX = 512;
-var WRITTEN_MAX = 256;
-var WRITE_BYTES_MAX = 1024 * 1024;
-function isRestart({ kind, state }) {
-  return kind === "restart" && state === "completed";
-}
-__name(isRestart, "isRestart");
-
 // src/functions/keys.js
 function segmentOf(name, identity) {
   return typeof identity === "number" ? `${quote(name)}#${identity}` : `${quote(name)}[${quote(identity)}]`;
@@ -2693,69 +2865,6 @@ function quote(text) {
   return text.toWellFormed().replace(/[%/#[\]]/g, encodeURIComponent);
 }
 __name(quote, "quote");
-
-// src/functions/values.js
-init_errors();
-init_json();
-var UNITS = { ms: 1, s: 1e3, m: 6e4, h: 36e5, d: 864e5 };
-var ESCAPES = /\\\\|\\ud[89a-f][\da-f]{2}/g;
-var encoder2 = new TextEncoder();
-function throughJson(value, subject, { code = "INVALID_PAYLOAD", isStored = false } = {}) {
-  let json;
-  try {
-    json = writeJson(value) ?? "null";
-  } catch (error) {
-    throw finalError(code, `${subject} has no JSON form: ${messageOf(error)}`);
-  }
-  if (isStored && exceeds(json, VALUE_BYTES_MAX)) {
-    const sizes = `${bytesOf(json)} bytes, and the limit is ${VALUE_BYTES_MAX}`;
-    throw finalError("RESULT_TOO_LARGE", `${subject} has ${sizes}: store it, and pass on a reference`);
-  }
-  return JSON.parse(json.replace(ESCAPES, (found) => found === "\\\\" ? found : "\uFFFD"));
-}
-__name(throughJson, "throughJson");
-function millisOf(duration, subject) {
-  if (typeof duration === "number" && Number.isSafeInteger(Math.ceil(duration)))
-    return Math.max(0, Math.ceil(duration));
-  if (typeof duration === "string" && /^(\d+(\.\d+)? *(ms|[smhd]) *)+$/.test(duration)) {
-    const parts = [...duration.matchAll(/([\d.]+) *(ms|[smhd])/g)];
-    const millis = parts.reduce((sum, [, number, unit]) => sum + Number(number) * UNITS[unit], 0);
-    if (Number.isSafeInteger(Math.round(millis))) return Math.round(millis);
-  }
-  const shown = typeof duration === "string" ? JSON.stringify(duration) : String(duration);
-  throw misuse(`${subject} is ${shown}, but must be milliseconds, or text such as "30s" or "7d"`);
-}
-__name(millisOf, "millisOf");
-function bytesOf(text) {
-  return encoder2.encode(text).length;
-}
-__name(bytesOf, "bytesOf");
-function exceeds(text, bytesMax) {
-  return text.length * 3 > bytesMax && bytesOf(text) > bytesMax;
-}
-__name(exceeds, "exceeds");
-function finalError(code, message) {
-  return new TaskError(code, message, { retryable: false });
-}
-__name(finalError, "finalError");
-function misuse(message) {
-  return finalError("FLOW_MISUSED", message);
-}
-__name(misuse, "misuse");
-var StepError = class extends TaskError {
-  static {
-    __name(this, "StepError");
-  }
-  /**
-   * @param {string} key
-   * @param {{ code: string, message: string }} failure
-   */
-  constructor(key, { code, message }) {
-    super(code, message, { retryable: false });
-    this.name = "StepError";
-    this.key = key;
-  }
-};
 
 // src/functions/branch.js
 var WAITS = /* @__PURE__ */ new Set(["sleep", "signal", "call", "ask"]);
@@ -5402,7 +5511,10 @@ var Attempt = class {
     if (this.#isOver) return;
     try {
       if (this.#stopReason) throw this.#stopReason;
-      const output = await handler(taskOf(order), context);
+      const reportWait = /* @__PURE__ */ __name((id) => client.request("POST", path`/tasks/${this.ref.taskId}/awaits`, {
+        body: { token: this.ref.token, id }
+      }), "reportWait");
+      const output = await withWaitReports(reportWait, () => handler(taskOf(order), context));
       if (this.#stopReason && (this.#isParked || output === void 0)) throw this.#stopReason;
       const result = this.#stopReason ? { type: "fail", ...this.ref, ...describeFailure(this.#stopReason) } : { type: "complete", ...this.ref, vars: this.#vars };
       this.#finish(withJson(result, "output", encodeResult(output, OUTPUT_BYTES_MAX)));
@@ -5821,6 +5933,7 @@ init_time();
 var POLL_WAIT = 2e4;
 var RESEND_PAUSE2 = 1e3;
 var ANSWERED_MAX = 1024;
+var JUMP_MIN = 1e3;
 var ORDERS = { tasks: "task", cancels: "cancel", messages: "message", durable: "durable" };
 var PollLink = class {
   static {
@@ -5854,10 +5967,13 @@ var PollLink = class {
         body: registration,
         signal: this.#life.signal
       });
-      for (let isFirst = true; ; isFirst = false) {
+      for (let isFirst = true, offset = 0; ; isFirst = false) {
         const wait = isFirst ? 50 : POLL_WAIT;
         const polled = await this.#post(path`/components/${id}/poll`, { wait }, { wait, once: true });
-        if (isFirst) receive({ type: "welcome", time: polled.time });
+        if (isFirst || polled.time - Date.now() > offset + JUMP_MIN) {
+          offset = polled.time - Date.now();
+          receive({ type: isFirst ? "welcome" : "time", time: polled.time });
+        }
         for (const [list, type] of Object.entries(ORDERS)) {
           for (const order of polled[list] ?? []) {
             if (!this.#answered.has(`${order.taskId}/${order.token}`)) receive({ ...order, type });
@@ -6406,6 +6522,9 @@ var Worker = class {
     const held = this.#attempts.get(message.taskId);
     const attempt = held?.ref.token === message.token ? held : void 0;
     switch (message.type) {
+      case "time":
+        this.#outlet.clockOffset = message.time - Date.now();
+        return;
       case "task":
         if (held && held.ref.token >= message.token) return;
         held?.forget();
@@ -8749,6 +8868,7 @@ __name(preset, "preset");
   Client,
   ComponentCoordinator,
   ComponentState,
+  DevCluster,
   FunctionTest,
   MessageType,
   OrcError,

@@ -68,7 +68,8 @@ const WRAPPED_MAX = 100_000;
  * @property {boolean} [retryable] With `false`, the task gets no further attempt.
  * @property {number} [retryAfter] Replaces the pause of the retry policy, in milliseconds.
  * @property {'time'} [wait] The task continues after a pause, and the attempt does not count.
- * @property {'beforeStart' | 'halfway'} [unfit] This worker could not do the work, and the attempt does not count.
+ * @property {'beforeStart' | 'halfway' | 'code'} [unfit] This worker could not do the work, and the attempt does not
+ *   count. With `code`, the task is for a worker with other code.
  * @property {unknown} [cause]
  */
 
@@ -130,7 +131,7 @@ export function noVerdictOf(error) {
   const { wait, unfit } = error?.[NO_VERDICT] ?? {};
   return {
     wait: wait === 'time' ? wait : undefined,
-    unfit: unfit === 'beforeStart' || unfit === 'halfway' ? unfit : undefined,
+    unfit: ['beforeStart', 'halfway', 'code'].includes(unfit) ? unfit : undefined,
   };
 }
 

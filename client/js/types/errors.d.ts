@@ -83,9 +83,10 @@ export type TaskErrorOptions = {
      */
     wait?: 'time';
     /**
-     * This worker could not do the work, and the attempt does not count.
+     * This worker could not do the work, and the attempt does not
+     * count. With `code`, the task is for a worker with other code.
      */
-    unfit?: 'beforeStart' | 'halfway';
+    unfit?: 'beforeStart' | 'halfway' | 'code';
     cause?: unknown;
 };
 /**
@@ -93,7 +94,8 @@ export type TaskErrorOptions = {
  * @property {boolean} [retryable] With `false`, the task gets no further attempt.
  * @property {number} [retryAfter] Replaces the pause of the retry policy, in milliseconds.
  * @property {'time'} [wait] The task continues after a pause, and the attempt does not count.
- * @property {'beforeStart' | 'halfway'} [unfit] This worker could not do the work, and the attempt does not count.
+ * @property {'beforeStart' | 'halfway' | 'code'} [unfit] This worker could not do the work, and the attempt does not
+ *   count. With `code`, the task is for a worker with other code.
  * @property {unknown} [cause]
  */
 /** Fails an attempt or a message with a code of your own. */

@@ -11,6 +11,7 @@ use futures::FutureExt;
 use tokio::time::timeout;
 
 use super::handler::{StopHandle, StopReason, TaskCtx, TaskError, TaskHandler};
+use super::wait_reports;
 use crate::wire::session::{Complete, ComponentMessage, Fail};
 use crate::wire::setup::WithVars;
 use crate::wire::{Ending, Raw, WaitFor, codes};
@@ -29,7 +30,7 @@ pub(super) async fn run(
     let (task_id, token) = (ctx.task_id().to_owned(), ctx.token());
     let result = match handler {
         Some(handler) => {
-            let work = async move { handler.run(ctx.clone(), payload).await };
+            let work = wait_reports::of_handler(ctx, async move { handler.run(ctx.clone(), payload).await });
             supervise(work, &stop, ctx, ctx.dropped_after().unwrap_or(grace)).await
         }
         None => {

@@ -21,7 +21,7 @@ use crate::Client;
 use crate::wire::session::{AttemptRef, Logged, TaskOrder};
 use crate::wire::setup::{Grace, Setup, TaskCredential, TaskSecrets};
 use crate::wire::trace::TraceContext;
-use crate::wire::{Ending, ErrorBody, LogStream, Raw, codes};
+use crate::wire::{Ending, ErrorBody, LogStream, Raw, Unfit, codes};
 
 /// The maximum length of an error message in bytes. Longer messages are truncated.
 const MESSAGE_MAX: usize = 64 * 1024;
@@ -321,6 +321,12 @@ impl TaskCtx {
         self.report.lock().ending = ending;
     }
 
+    /// Lets the other workers try a payload that this one cannot read, because they may have newer code.
+    pub(crate) fn pass_on(&self, error: TaskError) -> TaskError {
+        self.end_without_verdict(Ending::unfit(Unfit::Code));
+        error
+    }
+
     pub(super) fn ending(&self) -> Ending {
         self.report.lock().ending
     }
@@ -507,7 +513,7 @@ where
     fn run(&self, ctx: TaskCtx, payload: Raw) -> BoxFuture<'static, Result<Raw, TaskError>> {
         match decode(&payload) {
             Ok(input) => (self.function)(ctx, input).map(|output| encode(&output?)).boxed(),
-            Err(error) => std::future::ready(Err(error)).boxed(),
+            Err(error) => std::future::ready(Err(ctx.pass_on(error))).boxed(),
         }
     }
 }

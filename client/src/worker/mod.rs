@@ -22,6 +22,7 @@ mod session;
 mod time;
 mod turns;
 mod values;
+pub(crate) mod wait_reports;
 
 use std::collections::BTreeMap;
 use std::future::Future;

@@ -12,7 +12,7 @@ use crate::{
     },
     event::Event,
     model::{
-        component::Component,
+        component::{Component, ComponentStatus},
         ids::{Priority, TaskId, Timestamp, Token},
         run::RunStatus,
         share::Share,
@@ -206,7 +206,23 @@ pub(super) fn worker_for<'a>(state: &'a State, queue: &ReadyQueue<'_>) -> Option
     };
     let free = state.indexes.workers.free_for(action, labels);
     let free = free.filter(|id| !(queue.source.is_suspect && state.indexes.runs_suspect(id)));
-    free.filter_map(|id| state.components.get(id)).filter(fits).find(|worker| serves(state, worker, queue))
+    let has_untried = LazyCell::new(|| untried_workers(state, queue).next().is_some());
+    let mut fitting = free.filter_map(|id| state.components.get(id)).filter(fits);
+    fitting.find(|worker| serves(state, worker, queue) && !(worker.has_refused(queue.source) && *has_untried))
+}
+
+/// The workers that take tasks of the queue and have not refused them, even if they are busy.
+pub(super) fn untried_workers<'a>(
+    state: &'a State,
+    queue: &'a ReadyQueue<'_>,
+) -> impl Iterator<Item = &'a Component> {
+    state.workers_for(queue.action, queue.labels).filter(|worker| {
+        worker.status() == ComponentStatus::Connected
+            && worker.slots > 0
+            && worker.fits(queue.action, queue.labels)
+            && worker.serves(queue.source)
+            && !worker.has_refused(queue.source)
+    })
 }
 
 fn serves(state: &State, worker: &Component, queue: &ReadyQueue<'_>) -> bool {

@@ -173,7 +173,7 @@ impl<'a> StepContext<'a> {
             }
             (StepKind::ForEach { .. }, StepInput::Items(items)) => {
                 let started = vec![Event::ForEachStarted { run, step, items: items.to_vec().into() }];
-                self.start_with(None, super::share::check_children(self.state, self.run).map(|()| started))
+                self.start_with(None, self.check_items(items).map(|()| started))
             }
             (StepKind::Workflow { detach, .. }, StepInput::Child(start, continued)) => {
                 self.start_with(Some(start.inputs.clone()), self.called(start, *continued, *detach))
@@ -270,6 +270,11 @@ impl<'a> StepContext<'a> {
             Some(Priority::Low) => Priority::Low,
             own => own.map_or(create.priority, |own| own.max(create.priority)),
         }
+    }
+
+    fn check_items(&self, items: &[crate::Item]) -> Result<(), Failure> {
+        super::share::check_children(self.state, self.run)?;
+        super::journal::check_items(self.progress(), items)
     }
 
     /// Starts the step, and then records its work or its failure.

@@ -42,6 +42,9 @@ pub(super) fn start(
     }
     child::check_room(state, run, false)?;
     let mut create = child_run(context, block, 0, start.inputs.as_ref(), Round::default());
+    if let Some((_, continued)) = context.progress().continued.first() {
+        create.carried.clone_from(&continued.carried);
+    }
     if let Some(ContinuedBlock { earlier, carried, kept, extension }) = &start.continued {
         create.earlier = Some(Earlier { run: *earlier, how: Repeat::Retry });
         (create.carried, create.kept) = (carried.clone(), kept.clone());
@@ -144,7 +147,7 @@ impl<'a> StartedBlock<'a> {
                 decided.into_iter().chain(completed).collect()
             }
             (_, StepOutcome::Failed(failure)) => {
-                vec![self.retry(failure).unwrap_or_else(|| context.ended(outcome.clone()))]
+                vec![self.retry(failure).unwrap_or_else(|| self.failed(failure))]
             }
             (Some(stopping), _) => vec![context.ended(stopping.clone())],
             (None, StepOutcome::Completed(output)) => self.repeat(output),
@@ -183,6 +186,25 @@ impl<'a> StartedBlock<'a> {
 
     /// Schedules another attempt of the current round. Returns `None` if the failure is final.
     pub(super) fn retry(self, failure: &Failure) -> Option<Event> {
+        self.retry_by_file(failure).filter(|_| !self.context.progress().has_recorded_effects)
+    }
+
+    /// Ends the block, and explains a `retry` that it has not followed.
+    fn failed(self, failure: &Failure) -> Event {
+        let mut failure = failure.clone();
+        if self.retry_by_file(&failure).is_some() {
+            failure.message = format!(
+                "{}; `{}` is not tried again, because a function in it would repeat its steps with effects: give `retry` to \
+                 the failed step, or use `orc runs retry`",
+                failure.message,
+                self.context.step().id
+            )
+            .into();
+        }
+        self.context.ended(StepOutcome::Failed(failure))
+    }
+
+    fn retry_by_file(self, failure: &Failure) -> Option<Event> {
         let StepContext { state, run, place: step, .. } = self.context;
         let BlockProgress { round, started, .. } = self.progress;
         let (switches, failures) = (&state.config().switches, round.failures + 1);

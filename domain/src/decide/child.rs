@@ -150,7 +150,8 @@ fn feed_after(state: &State, id: RunId, place: StepIx, planned: u32) -> Vec<Even
     let start = |(index, item): (u32, &ForEachItem)| {
         let role = Role::Item { step: place, index };
         let parent = Parent { run: id, role, item: Some(item.given.value.clone()) };
-        launch(CreateRun { block: *block, parent: Some(Box::new(parent)), ..blank(state, run, role) })
+        let (parent, carried) = (Some(Box::new(parent)), item.carried.clone());
+        launch(CreateRun { block: *block, parent, carried, ..blank(state, run, role) })
     };
     waiting.take(free as usize).flat_map(start).collect()
 }

@@ -3,16 +3,20 @@
 
 use alloc::{collections::BTreeSet, vec::Vec};
 
-use crate::{Event, LostWork, RuleChange, Run, RunId, State, StepKind, StepStatus, decide::step::steps_of};
+use crate::{
+    Event, LostWork, RuleChange, Rules, Run, RunId, State, StepKind, StepStatus, decide::step::steps_of,
+};
 
 /// Whether any workflow may have effects. If not, a restore need not unpack and rewrite all live runs.
 pub(crate) fn is_possible(state: &State) -> bool {
     let mut steps = state.definitions.iter().flat_map(|(_, definition)| definition.all_steps());
-    // The definition of a pinned call may not be in memory.
+    // The definition of a pinned call may not be in memory, and any handler may be a function.
     state.has(RuleChange::RestoresPauseRepeats)
-        && (steps.any(|step| {
-            step.has_effects() || matches!(step.kind, StepKind::Workflow { version: Some(_), .. })
-        }) || state.tasks.iter().any(|(task, _)| state.journal_of(*task).is_some()))
+        && steps.any(|step| {
+            step.has_effects()
+                || matches!(step.kind, StepKind::Workflow { version: Some(_), .. })
+                || (state.rules() >= Rules::V7 && step.action().is_some())
+        })
 }
 
 /// Follows a restore.

@@ -40,7 +40,7 @@ pub mod manual;
 mod masks;
 pub mod message;
 pub mod needs;
-mod no_verdict;
+pub(crate) mod no_verdict;
 pub mod partial;
 mod question;
 pub mod queue;

@@ -8,15 +8,19 @@ use crate::{
     AttemptEvent, Event, Failure, FailureReport, Interruption, JobEvent, NoVerdict, RuleChange, State, Task,
     Unfit, Wait,
     decide::{
+        assign,
         job::{self, interrupt, worker_fault},
         legacy, question, task,
     },
+    state::indexes::scheduling::ReadyQueue,
 };
 
 /// An attempt with effects outside its workspace was interrupted.
 const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";
 /// How many attempts may be taken back for one cause.
 const WITHDRAWN_MAX: u32 = 20;
+/// How many workers may refuse a task. A rolling deployment begins with one new worker among the old ones.
+const REFUSALS_MAX: u32 = 200;
 /// A step that is broken off this often probably causes that itself, for example by filling the disk.
 const UNFIT_HALFWAY_MAX: u32 = 5;
 /// The time in which a worker reports that it is unfit, so that another worker gets the next attempt.
@@ -28,6 +32,7 @@ const RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
 const WAKE_PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
 pub(super) const UNFIT_HALFWAY: Interruption = Interruption::Reported(NoVerdict::Unfit(Unfit::Halfway));
+pub(crate) const UNFIT_CODE: Interruption = Interruption::Reported(NoVerdict::Unfit(Unfit::Code));
 
 /// Returns `None` if the report is an ordinary failure, or if its cause does not apply to the task.
 pub(super) fn reported(state: &State, task: &Task, report: &FailureReport) -> Option<Vec<Event>> {
@@ -61,6 +66,7 @@ fn unfit(state: &State, task: &Task, report: &FailureReport, when: Unfit) -> Opt
             let withdrawn = withdraw(state, task, failure, cause, pause);
             Some(counted(state, task, cause, job::leave_unfit_worker(state, task, withdrawn)))
         }
+        Unfit::Code => pass_on(state, task, withdrawal(state, task, failure, Duration::ZERO)),
         Unfit::FolderLost => {
             let interrupted = interrupt(state, task, &worker_fault(task, "no longer had its folder"))?;
             let withdrawn = withdraw(state, task, failure, cause, Duration::ZERO);
@@ -81,6 +87,15 @@ fn unfit(state: &State, task: &Task, report: &FailureReport, when: Unfit) -> Opt
             ))
         }
     }
+}
+
+/// Ends the assignment with `ending`, and leaves the task to the other workers, as in a rolling deployment. Returns
+/// `None` if each of them has refused it too.
+pub(super) fn pass_on(state: &State, task: &Task, ending: Event) -> Option<Vec<Event>> {
+    let own = &task.assignment.as_ref()?.component;
+    let has_other = assign::untried_workers(state, &ReadyQueue::of(task)).any(|worker| worker.id != *own);
+    (has_other && may_wait(task) && task.interruption_count(UNFIT_CODE) < REFUSALS_MAX)
+        .then(|| counted(state, task, UNFIT_CODE, vec![ending]))
 }
 
 /// With an open question, the next assignment would not add the attempt that a wait takes back.

@@ -4,17 +4,24 @@ use alloc::{boxed::Box, vec::Vec};
 
 use crate::{
     AttemptEvent, Event, JobEvent, SchedulerRow, SchedulingEvent, State, Timestamp, Work, Workspace,
+    decide::no_verdict::UNFIT_CODE,
     evolve::{flow, key, scheduling::set_row},
     state::indexes::Due,
 };
 
 pub(super) fn changed(state: &mut State, event: &AttemptEvent) {
     match event {
-        AttemptEvent::Interrupted { task, cause } => state.change_task(task, |task| {
-            let all = task.interruptions.get_or_insert_default();
-            *all.counts.entry(*cause).or_default() += 1;
-            all.latest = Some(*cause);
-        }),
+        AttemptEvent::Interrupted { task, cause } => {
+            let refused = state.tasks.get(task).filter(|_| *cause == UNFIT_CODE);
+            let worker = refused.and_then(|task| state.components.get(&task.assignment.as_ref()?.component));
+            let refuser = worker.and_then(|worker| Some(worker.session.as_ref()?.id));
+            state.change_task(task, |task| {
+                let all = task.interruptions.get_or_insert_default();
+                *all.counts.entry(*cause).or_default() += 1;
+                all.latest = Some(*cause);
+                all.refusers.extend(refuser);
+            });
+        }
         AttemptEvent::Absent { task, absence } => state.change_task(task, |task| {
             // Time that the attempt has got for its work must not delay its move to another worker.
             if !absence.is_exclusive {

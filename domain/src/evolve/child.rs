@@ -56,21 +56,34 @@ fn handler_started(state: &mut State, id: RunId, job: Job, child: RunId) {
 pub(super) fn foreach_started(state: &mut State, id: RunId, place: StepIx, items: &Arc<[Item]>) {
     let Some(run) = state.runs.get(&id) else { return };
     let kept = run.kept.iter().find(|kept| kept.step == place).map_or(&[][..], |kept| &kept.items);
-    let mut all: Vec<ForEachItem> =
-        items.iter().map(|given| ForEachItem { given: given.clone(), run: None, outcome: None }).collect();
+    let mut all: Vec<ForEachItem> = items.iter().cloned().map(ForEachItem::new).collect();
     let by_key: BTreeMap<&Text, usize> =
         items.iter().enumerate().filter_map(|(place, item)| Some((item.key.as_ref()?, place))).collect();
+    let position_of = |index: u32, was: &Item| match &was.key {
+        Some(key) => by_key.get(key).copied(),
+        None => Some(index as usize).filter(|place| items.get(*place) == Some(was)),
+    };
     let (mut ended, mut bytes) = (0, 0);
     for (index, was, output) in kept {
-        let place = match &was.key {
-            Some(key) => by_key.get(key).copied(),
-            None => Some(*index as usize).filter(|place| items.get(*place) == Some(was)),
-        };
-        if let Some(item) = place.and_then(|place| all.get_mut(place)) {
+        if let Some(item) = position_of(*index, was).and_then(|place| all.get_mut(place)) {
             ended += u32::from(item.outcome.is_none());
             bytes += output.as_str().len() as u64;
             item.outcome = Some(StepOutcome::Completed(output.clone()));
         }
+    }
+    let (mut moves, mut unused) = (BTreeMap::new(), Vec::new());
+    for (index, was) in &run.steps[usize::from(place)].continued {
+        let position = position_of(*index, &was.given);
+        match position {
+            Some(position) => all[position].carried.clone_from(&was.carried),
+            None => unused.extend(was.journals().into_iter().flat_map(|journal| journal.spans.clone())),
+        }
+        moves.insert(*index, position.and_then(|position| u32::try_from(position).ok()));
+    }
+    if !moves.is_empty() {
+        state.change_step(id, place, |step| step.continued = Vec::new());
+        unused.iter().for_each(|span| super::journal::release(state, id, span));
+        super::mailbox::move_items(state, id, place, &moves);
     }
     let total = u32::try_from(all.len()).expect("a foreach has at most 10,000 items");
     for (number, chunk) in (0..).zip(all.chunks(CHUNK_ITEMS as usize)) {

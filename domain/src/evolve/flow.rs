@@ -23,10 +23,13 @@ pub(super) fn changed(state: &mut State, id: RunId, event: &FlowEvent) {
         FlowEvent::BlockStarted { step, inputs, group } => {
             block_started(state, id, *step, inputs.clone(), group.clone())
         }
-        FlowEvent::RoundScheduled { step, next, at } => change_block(state, id, *step, |block| {
-            (block.current, block.next_at, block.is_done) = (None, Some(*at), false);
-            block.round = next.clone();
-        }),
+        FlowEvent::RoundScheduled { step, next, at } => {
+            state.change_step(id, *step, |step| step.has_recorded_effects = false);
+            change_block(state, id, *step, |block| {
+                (block.current, block.next_at, block.is_done) = (None, Some(*at), false);
+                block.round = next.clone();
+            });
+        }
         FlowEvent::RoundDue { step } => change_block(state, id, *step, |block| block.next_at = None),
         FlowEvent::LoopEnded { step } => change_block(state, id, *step, |block| block.is_done = true),
         FlowEvent::Woken => super::idle::woken(state, id),

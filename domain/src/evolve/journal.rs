@@ -4,8 +4,8 @@ use alloc::{boxed::Box, vec::Vec};
 
 use crate::{
     Awaited, Calls, CreateRun, EntryKind, EntryState, Interruption, JournalChange, JournalEntry,
-    JournalEvent, JournalSpan, JournalUsers, NoVerdict, OpenWait, RunId, RunStatus, State, Step, StepStatus,
-    Task, TaskId, TaskJournal, TaskStatus, Wait,
+    JournalEvent, JournalSpan, JournalUsers, NoVerdict, OpenWait, Run, RunId, RunStatus, State, Step, StepIx,
+    StepStatus, Task, TaskId, TaskJournal, TaskStatus, Wait,
 };
 
 pub(super) fn changed(state: &mut State, event: &JournalEvent) {
@@ -41,9 +41,9 @@ pub(super) fn changed(state: &mut State, event: &JournalEvent) {
         }
         JournalChange::Diverged(failure) => {
             change_journal(state, id, |journal| journal.divergence = Some(failure.clone()));
-            state.change_task(&id, park);
-            super::task::requeued(state, &id);
+            requeue(state, id);
         }
+        JournalChange::HeldBack => requeue(state, id),
         JournalChange::Stopping(stopping) => {
             change_journal(state, id, |journal| journal.stopping = Some(Box::new(stopping.clone())));
             // A cancel ends the pause of a run without releasing its tasks.
@@ -74,6 +74,24 @@ fn written(state: &mut State, id: TaskId, entries: &[JournalEntry]) {
     });
     renew_default_timeout(state, id);
     forbid_restart_of_job(state, id);
+    if let Some((run, _)) =
+        id.step().filter(|_| entries.iter().any(|entry| entry.state == EntryState::Started))
+    {
+        forbid_retry_of_blocks(state, run);
+    }
+}
+
+/// Each attempt of a block begins with empty journals, so it would repeat the effects.
+fn forbid_retry_of_blocks(state: &mut State, id: RunId) {
+    let around = state.runs.get(&id).into_iter().flat_map(|run| state.with_ancestors(run));
+    // Each attempt has a cleanup of its own.
+    let around = around.take_while(|run| !run.is_handler() && !run.undoes());
+    let is_marked = |(run, place): &(RunId, StepIx)| {
+        state.runs.get(run).is_none_or(|run| run.steps[usize::from(*place)].has_recorded_effects)
+    };
+    for (run, place) in Vec::from_iter(around.filter_map(Run::block_step).filter(|block| !is_marked(block))) {
+        state.change_step(run, place, |step| step.has_recorded_effects = true);
+    }
 }
 
 /// A job that starts again would not make the files of recorded steps again.
@@ -155,6 +173,17 @@ fn park(task: &mut Task) {
     (task.time_left, task.status) = (Some(task.timeout), TaskStatus::Blocked);
 }
 
+/// Ends the assignment, but not the attempt. After a pause, each worker may try again.
+fn requeue(state: &mut State, id: TaskId) {
+    state.change_task(&id, |task| {
+        park(task);
+        if task.held {
+            task.interruptions.iter_mut().for_each(|all| all.refusers.clear());
+        }
+    });
+    super::task::requeued(state, &id);
+}
+
 fn wake(state: &mut State, id: TaskId) {
     let Some((run, place)) = id.step() else { return };
     state.change_step(run, place, |step| {
@@ -181,7 +210,7 @@ fn change_journal(state: &mut State, id: TaskId, change: impl FnOnce(&mut TaskJo
 }
 
 /// Gives the senders of signals time after an outage. Timers keep their times.
-pub(super) fn postpone_signals(state: &mut State, run: RunId, place: crate::StepIx, until: crate::Timestamp) {
+pub(super) fn postpone_signals(state: &mut State, run: RunId, place: StepIx, until: crate::Timestamp) {
     if state.journal_of(TaskId::Step(run, place)).is_some() {
         change_journal(state, TaskId::Step(run, place), |journal| {
             for wait in journal.waits.iter_mut().filter(|wait| matches!(wait.awaited, Awaited::Signal(_))) {
@@ -201,8 +230,11 @@ pub(super) fn task_ended(step: &mut Step) {
 
 /// Keeps the entries that a new run takes over, even if the earlier run is deleted.
 pub(super) fn run_created(state: &mut State, create: &CreateRun) {
-    let journals = create.carried.iter().filter_map(|(_, step)| step.journal.as_ref());
-    for span in journals.flat_map(|journal| &journal.spans) {
+    let journals = || create.carried.iter().flat_map(|(_, step)| step.journals());
+    if journals().any(|journal| journal.has_effects) {
+        forbid_retry_of_blocks(state, create.id);
+    }
+    for span in journals().flat_map(|journal| &journal.spans) {
         let first_user = || JournalUsers(span.task.step().map(|(run, _)| run).into_iter().collect());
         let mut users = state.journal_users.get(&span.task).cloned().unwrap_or_else(first_user);
         users.0.insert(create.id);
@@ -210,7 +242,7 @@ pub(super) fn run_created(state: &mut State, create: &CreateRun) {
     }
 }
 
-fn release(state: &mut State, run: RunId, span: &JournalSpan) {
+pub(super) fn release(state: &mut State, run: RunId, span: &JournalSpan) {
     let has_users = state.journal_users.update(&span.task, |users| {
         users.0.remove(&run);
         !users.0.is_empty()

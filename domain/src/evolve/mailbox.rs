@@ -1,10 +1,10 @@
 //! Maintains the mailboxes of runs, and gives back the signals of steps that are repeated or have lost a join.
 
-use alloc::vec::Vec;
+use alloc::{collections::BTreeMap, vec::Vec};
 
 use crate::{
     Awaited, CreateRun, Event, FlowEvent, Parent, Repeat, Role, RuleChange, Run, RunId, RunStatus, Signal,
-    SignalEvent, State, StepIx, StepOutcome, TaskId, TaskJournal,
+    SignalEvent, State, Step, StepIx, StepOutcome, TaskId, TaskJournal,
     decide::{begin::StepContext, join},
     evolve::following::{is_repeated, may_repeat_steps, path_of},
     model::following::StepPath,
@@ -84,14 +84,50 @@ pub(super) fn run_created(state: &mut State, create: &CreateRun) {
     };
     take_over_from_earlier_try(state, &run);
     if may_repeat_steps(state, &run) {
-        give_back(state, run.id, |step| needs_signals_again(&run, step));
+        give_back_by_path(state, run.id, |path| needs_signals_again(&run, path));
     }
     note_continuation(state, &run);
 }
 
 /// A journal that continues has its signals.
-fn needs_signals_again(run: &Run, step: &(StepIx, u32)) -> bool {
-    is_repeated(run, step) && run.steps.get(usize::from(step.0)).is_none_or(|step| step.journal.is_none())
+fn needs_signals_again(run: &Run, path: &[(StepIx, u32)]) -> bool {
+    let Some(outer) = path.first() else { return false };
+    is_repeated(run, outer) && !run.steps.get(usize::from(outer.0)).is_some_and(|step| continues(step, path))
+}
+
+/// Whether the path, which begins at `step`, leads into a journal that continues.
+fn continues(step: &Step, path: &[(StepIx, u32)]) -> bool {
+    let [(_, index), inner @ ..] = path else { return false };
+    let mut carried =
+        step.continued.iter().filter(|(own, _)| own == index).flat_map(|(_, item)| &item.carried);
+    step.journal.is_some()
+        || carried
+            .any(|(place, step)| inner.first().is_some_and(|at| at.0 == *place) && continues(step, inner))
+}
+
+/// Follows the continued items of a `foreach` to their new indexes. An item that is gone gives its signals back.
+pub(super) fn move_items(state: &mut State, id: RunId, place: StepIx, moves: &BTreeMap<u32, Option<u32>>) {
+    give_back(state, id, |(step, index)| *step == place && moves.get(index) == Some(&None));
+    let Some(run) = state.runs.get(&id) else { return };
+    let (_, prefix) = path_of(state, run);
+    let moved = |path: &StepPath| {
+        let (_, index) = path.strip_prefix(&prefix[..])?.first().filter(|(step, _)| *step == place)?;
+        let mut path = path.to_vec();
+        path[prefix.len()].1 = (*moves.get(index)?)?;
+        Some(path)
+    };
+    for owner in mailbox_owners(state, run) {
+        state.change_run(owner, |owner| {
+            let signals = owner.mailbox_mut().signals.iter_mut().filter(|signal| signal.held_for.is_empty());
+            for path in signals.filter_map(|signal| signal.taken_by.as_mut()) {
+                *path = moved(path).map_or_else(|| path.clone(), Into::into);
+            }
+        });
+    }
+}
+
+fn mailbox_owners(state: &State, run: &Run) -> Vec<RunId> {
+    state.runs_within_workflow(run).filter(|run| run.mailbox.is_some()).map(|run| run.id).collect()
 }
 
 /// Lets the signals wait again that these steps of a run have taken, or any steps inside them.
@@ -109,8 +145,7 @@ pub(super) fn give_back_of_waits(state: &mut State, task: TaskId, numbers: &[u32
 /// `is_chosen` gets the path from the run to the step that has taken a signal.
 fn give_back_by_path(state: &mut State, id: RunId, is_chosen: impl Fn(&[(StepIx, u32)]) -> bool) {
     let Some(run) = state.runs.get(&id) else { return };
-    let owners =
-        Vec::from_iter(state.runs_within_workflow(run).filter(|run| run.mailbox.is_some()).map(|run| run.id));
+    let owners = mailbox_owners(state, run);
     if owners.is_empty() {
         return;
     }
@@ -161,7 +196,7 @@ fn take_over_from_earlier_try(state: &mut State, run: &Run) {
         state.change_run(parent, |parent| parent.mailbox_mut().signals.retain(|signal| !is_held(signal)));
         state.change_run(run.id, |run| run.mailbox_mut().signals = held);
         // A new try of an item begins again, although it is not a retry itself.
-        give_back(state, run.id, |step| needs_signals_again(run, step));
+        give_back_by_path(state, run.id, |path| needs_signals_again(run, path));
     }
 }
 

@@ -95,6 +95,8 @@ pub enum Unfit {
     Halfway,
     /// The folder of the task's workspace is gone.
     FolderLost,
+    /// The worker's code does not fit the task's payload or journal. Another worker may have other code.
+    Code,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -117,6 +119,7 @@ impl Interruption {
             Interruption::Reported(NoVerdict::Unfit(Unfit::BeforeStart)) => "unfit.beforeStart",
             Interruption::Reported(NoVerdict::Unfit(Unfit::Halfway)) => "unfit.halfway",
             Interruption::Reported(NoVerdict::Unfit(Unfit::FolderLost)) => "unfit.folderLost",
+            Interruption::Reported(NoVerdict::Unfit(Unfit::Code)) => "unfit.code",
             Interruption::WorkerLeft => "workerLeft",
             Interruption::WorkerLost => "workerLost",
         }
@@ -129,11 +132,14 @@ pub struct Interruptions {
     pub counts: BTreeMap<Interruption, u32>,
     /// Why the latest attempt has ended. The next assignment clears it.
     pub latest: Option<Interruption>,
+    /// The sessions whose code does not fit the task. They get it again only if no other worker is left.
+    pub refusers: Vec<SessionId>,
 }
 
 layout! {
     Interruptions;
     fixed: counts [latest];
+    4 since V7: refusers;
 }
 
 /// The cluster does not know whether a running attempt has ended. `decide/absence.rs` has the protocol.

@@ -4,10 +4,14 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::model::{
-    ids::{Json, RunId, StepIx, Text, Timestamp},
-    run::Conclusion,
-    step::StepOutcome,
+use crate::{
+    model::{
+        ids::{Json, RunId, StepIx, Text, Timestamp},
+        journal::TaskJournal,
+        run::Conclusion,
+        step::{Step, StepOutcome},
+    },
+    stored::layout,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -164,11 +168,30 @@ impl Item {
 }
 
 /// An item of a `foreach` with its progress.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForEachItem {
     pub given: Item,
     pub run: Option<RunId>,
     pub outcome: Option<StepOutcome>,
+    /// In a retry, the pending steps with which the item's functions continue their journals.
+    pub carried: Vec<(StepIx, Step)>,
+}
+
+layout! {
+    ForEachItem;
+    fixed: given [run] outcome;
+    4 since V7: carried;
+}
+
+impl ForEachItem {
+    pub fn new(given: Item) -> ForEachItem {
+        ForEachItem { given, run: None, outcome: None, carried: Vec::new() }
+    }
+
+    /// The journals that continue anywhere in the item.
+    pub fn journals(&self) -> Vec<&TaskJournal> {
+        self.carried.iter().flat_map(|(_, step)| step.journals()).collect()
+    }
 }
 
 /// The key of a row of `foreach` items: the run, the step and the row number.

@@ -122,6 +122,8 @@ pub struct TaskSource<'a> {
     pub share: Option<&'a Share>,
     pub is_reserved: bool,
     pub is_suspect: bool,
+    /// See [`Interruptions::refusers`](crate::Interruptions::refusers).
+    pub refusers: &'a [SessionId],
 }
 
 impl Task {
@@ -131,6 +133,7 @@ impl Task {
             share: self.share.as_deref(),
             is_reserved: self.is_reserved,
             is_suspect: self.is_suspect(),
+            refusers: self.interruptions.as_ref().map_or(&[], |all| &all.refusers),
         }
     }
 }
@@ -207,6 +210,11 @@ impl Component {
         (source.is_reserved || !self.is_reserved)
             && self.repository_limit.as_ref().is_none_or(includes)
             && self.serves_workflow(source.workflow)
+    }
+
+    /// Whether the worker has reported in this session that its code does not fit the task.
+    pub fn has_refused(&self, source: TaskSource<'_>) -> bool {
+        self.session.as_ref().is_some_and(|session| source.refusers.contains(&session.id))
     }
 
     /// Whether the worker's limit, if it has one, includes the workflow. See [`Task::workflow`].

@@ -209,6 +209,9 @@ pub enum JournalChange {
     /// The assignment has ended, and its attempt continues when the run is resumed.
     Diverged(Failure),
     Stopping(Stopping),
+    /// The assignment has ended before a step with effects, which the lost cluster may have executed. Its attempt
+    /// continues when the run is resumed.
+    HeldBack,
 }
 
 impl TaskJournal {
@@ -295,6 +298,11 @@ impl EntryState {
 }
 
 impl Step {
+    /// The step's own journal, and those that continue in its items or its block.
+    pub fn journals(&self) -> impl Iterator<Item = &TaskJournal> {
+        self.journal.as_deref().into_iter().chain(self.continued.iter().flat_map(|(_, item)| item.journals()))
+    }
+
     /// When a question, a wait or the cleanup of the step's task expires.
     pub(crate) fn next_wake_of_task(&self) -> Option<Timestamp> {
         let questions = self.open_questions().map(|(_, open)| open.until);

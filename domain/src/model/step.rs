@@ -53,6 +53,11 @@ pub struct Step {
     /// The child runs from before the restarts of its job.
     pub abandoned: Vec<RunId>,
     pub journal: Option<Box<crate::TaskJournal>>,
+    /// In a retry, the earlier items whose functions continue, by index. They move to the rows of the new items. A
+    /// block inside such an item has one entry, for its first child run.
+    pub continued: Vec<(u32, crate::ForEachItem)>,
+    /// Whether a function in the current round of this block has begun a step with effects.
+    pub has_recorded_effects: bool,
 }
 
 layout! {
@@ -66,6 +71,8 @@ layout! {
     7 since V5: questions;
     8 since V7: abandoned;
     9 since V7: journal;
+    10 since V7: continued;
+    11 since V7: has_recorded_effects;
 }
 
 impl Step {
@@ -134,6 +141,8 @@ impl Step {
             questions: None,
             abandoned: Vec::new(),
             journal: None,
+            continued: Vec::new(),
+            has_recorded_effects: false,
         }
     }
 }

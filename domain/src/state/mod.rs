@@ -19,6 +19,7 @@ pub mod scheduling;
 pub(crate) mod seal;
 mod shares;
 pub mod table;
+pub(crate) mod waiting_handlers;
 
 use alloc::{
     collections::{BTreeMap, BTreeSet},

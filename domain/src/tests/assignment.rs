@@ -49,6 +49,9 @@ fn scan_workers<'a>(state: &'a State, queue: &ReadyQueue<'_>) -> Option<&'a Comp
     if !is_plain && workers.iter().any(|worker| !worker.is_fallback(labels)) {
         workers.retain(|worker| !worker.is_fallback(labels));
     }
+    if workers.iter().any(|worker| worker.live_session().is_some() && !worker.has_refused(source)) {
+        workers.retain(|worker| !worker.has_refused(source));
+    }
     workers.retain(|worker| state.indexes.free_slots(worker) > 0);
     workers.retain(|worker| !source.is_suspect || !state.attempts_on(&worker.id).any(Task::is_suspect));
     workers.into_iter().min_by_key(|worker| (Reverse(state.indexes.free_slots(worker)), worker.id.clone()))

@@ -93,14 +93,15 @@ impl Replicas {
     }
 
     /// Checks that the versions of a state key are consecutive, even within one log entry. Gaps are allowed
-    /// only after a deletion.
+    /// only after a deletion or a restore.
     fn check_versions(&mut self, seq: u64) {
         let events = &self.stable.journal.events;
         let new = events.iter().rev().take_while(|recorded| recorded.seq > seq).count();
         for recorded in &events[events.len() - new..] {
             if let Event::StateChanged(KeyChange { key, old, version, .. }) = &recorded.event {
                 let before = self.versions.insert(key.clone(), *version).unwrap_or(0);
-                assert!(*version == before + 1 || old.is_none() && *version > before, "of {key}");
+                let may_skip = old.is_none() || !self.stable.version_gaps().is_empty();
+                assert!(*version == before + 1 || may_skip && *version > before, "of {key}");
             }
         }
         self.models.watch(&events[events.len() - new..], &self.stable);

@@ -360,6 +360,6 @@ fn stuck_work_is_found_once_on_every_page() {
     }
     state.restore_indexes();
     assert!(!StuckSearch::default().advance(&state).advance(&state).is_done());
-    let report = StuckSearch::complete(&state).new_report(&state).expect("the findings are new");
+    let report = StuckSearch::complete(&state).new_report(&state, &[]).expect("the findings are new");
     assert_eq!((state.stuck().len(), report.len()), (600, 600));
 }

@@ -28,6 +28,10 @@ pub(super) fn ask(timeout: Duration) -> New {
     (EntryKind::Ask, NewEntry::Ask { request, approvers: Vec::new(), self_approval: true, timeout })
 }
 
+pub(super) fn begun() -> New {
+    (EntryKind::Step, NewEntry::Known(EntryState::Started))
+}
+
 pub(super) fn restart() -> New {
     (EntryKind::Restart, NewEntry::Known(EntryState::Completed("{}".into())))
 }
@@ -365,4 +369,73 @@ fn a_restored_cluster_asks_before_a_function_goes_on() {
     cluster.park(1);
     cluster.ok(Command::StartFromBackup { token_min: Token(1) });
     assert_eq!(cluster.run(1).status, RunStatus::Paused);
+}
+
+#[test]
+fn a_function_without_entries_in_the_backup_begins_no_effects_unasked() {
+    let mut cluster = started(None);
+    cluster.ok(Command::StartFromBackup { token_min: Token(1) });
+    cluster.connect(ANN, 1, vec![]);
+    cluster.write(1, vec![done("1")], &[]);
+    assert_eq!(cluster.run(1).status, RunStatus::Running);
+    cluster.write(1, vec![begun()], &[]);
+    assert_eq!((cluster.run(1).status, &cluster.function_task().assignment), (RunStatus::Paused, &None));
+    assert_eq!(cluster.entries(1), ["1"]);
+    cluster.ok(Command::ResumeRun { run: run_id(1) });
+    cluster.write(1, vec![begun()], &[]);
+    assert_eq!(cluster.entries(1), ["1", "Some(Started)"]);
+}
+
+#[test]
+fn a_run_pauses_only_when_the_code_of_no_worker_fits() {
+    let mut cluster = started(None);
+    cluster.write(1, vec![done("1")], &[]);
+    cluster.connect(BOB, 1, vec![]);
+    let mut diverge = || {
+        cluster.report(
+            step_task(1, 0),
+            AttemptResult::Diverged(Failure::new("JOURNAL_DIVERGED", "`key`")),
+            None,
+        );
+        let worker =
+            cluster.function_task().assignment.as_ref().map(|assignment| assignment.component.to_string());
+        (cluster.run(1).status, worker)
+    };
+    assert_eq!(
+        [diverge(), diverge()],
+        [(RunStatus::Running, Some(BOB.to_string())), (RunStatus::Paused, None)]
+    );
+    cluster.ok(Command::ResumeRun { run: run_id(1) });
+    assert_eq!((cluster.function_task().status, cluster.function_task().attempts), (TaskStatus::Running, 1));
+}
+
+#[test]
+fn a_continued_item_is_found_by_its_key_and_a_missing_one_releases_its_journal() {
+    let mut cluster = Cluster::new();
+    cluster.connect(ANN, 2, vec![]);
+    let mut orders = Definition::clone(&definition(1, vec![step("each", &[], each("orders", 2, false))]));
+    orders.blocks = vec![vec![step("pay", &[], does("a"))]];
+    cluster.ok(create_run(1, &Arc::new(orders)));
+    let item = |key: &str| Item { value: "1".into(), key: Some(key.into()) };
+    cluster.evaluated(1, 0, Evaluation::Items(vec![item("gone"), item("kept")]));
+    let tasks = Vec::from_iter(cluster.children(1).into_iter().map(|child| TaskId::Step(child, 0)));
+    let mut continued = Vec::new();
+    for ((index, key), task) in (0..).zip(["gone", "kept"]).zip(&tasks) {
+        cluster.ok(command(writing(&cluster.state, *task, vec![begun()], &[])));
+        let journal = cluster.state.journal_of(*task).map(|journal| Box::new(journal.continued()));
+        let carried = vec![(0, Step { journal, ..Step::pending() })];
+        continued.push((index, ForEachItem { carried, ..ForEachItem::new(item(key)) }));
+        cluster.fail_for_good(*task, "BUG", "null");
+    }
+    cluster.ok(Command::CreateRun(Box::new(CreateRun {
+        earlier: Some(Earlier { run: run_id(1), how: Repeat::Retry }),
+        carried: vec![(0, Step { continued, ..Step::pending() })],
+        ..CreateRun::new(run_id(2), cluster.run(1).definition)
+    })));
+    cluster.evaluated(2, 0, Evaluation::Items(vec![item("kept"), item("new")]));
+    let first_entry = |child| cluster.state.journal_of(TaskId::Step(child, 0))?.keys_after(0).next();
+    assert_eq!(Vec::from_iter(cluster.children(2).into_iter().map(first_entry)), [Some((tasks[1], 1)), None]);
+    let is_used =
+        |task| cluster.state.journal_users.get(task).is_some_and(|users| users.0.contains(&run_id(2)));
+    assert_eq!([is_used(&tasks[0]), is_used(&tasks[1])], [false, true]);
 }

@@ -68,6 +68,7 @@ mod teams;
 mod timeouts;
 mod truncation;
 mod trust;
+mod waiting_handlers;
 mod waits;
 mod work_items;
 mod workflows;

@@ -103,3 +103,40 @@ fn workers_that_leave_in_order_make_no_task_a_suspect() {
     }
     assert_eq!((cluster.task(1).lost, cluster.task(1).is_suspect()), (3, false));
 }
+
+#[test]
+fn a_payload_that_one_worker_cannot_read_waits_for_each_other_worker_once() {
+    let mut cluster = with_one_attempt();
+    cluster.connect(BOB, 1, vec![]);
+    cluster.ok(Command::CreateTasks { tasks: vec![new_task(2, "a", &[])] });
+    let refusal = typed(NoVerdict::Unfit(Unfit::Code));
+    assert_eq!(repeat(&mut cluster, &refusal, 9), 1);
+    assert_eq!(cluster.task(1).status, TaskStatus::Queued, "the first worker is free, but has refused it");
+    cluster.complete(TaskId::Single(Uuid::from_u128(2)), "1");
+    assert_eq!((repeat(&mut cluster, &refusal, 9), cluster.task(1).status), (1, TaskStatus::Failed));
+    assert_eq!(cluster.task(1).error.as_ref().map(|error| &*error.code), Some("OWN"));
+}
+
+#[test]
+fn a_worker_that_connects_again_gets_the_task_that_it_has_refused() {
+    let mut cluster = with_one_attempt();
+    cluster.connect(BOB, 1, vec![]);
+    cluster.ok(Command::CreateTasks { tasks: vec![new_task(2, "a", &[])] });
+    repeat(&mut cluster, &typed(NoVerdict::Unfit(Unfit::Code)), 1);
+    cluster.connect(ANN, 1, vec![]);
+    assert_eq!((cluster.task(1).status, cluster.task(1).attempts), (TaskStatus::Running, 1));
+}
+
+#[test]
+fn a_refused_task_fails_once_the_other_worker_has_left() {
+    let mut cluster = with_one_attempt();
+    cluster.connect(BOB, 1, vec![]);
+    cluster.ok(Command::CreateTasks { tasks: vec![new_task(2, "b", &[])] });
+    let refusal = typed(NoVerdict::Unfit(Unfit::Code));
+    repeat(&mut cluster, &refusal, 1);
+    super::workspaces::leave(&mut cluster, BOB);
+    if cluster.task(2).status == TaskStatus::Running {
+        cluster.complete(TaskId::Single(Uuid::from_u128(2)), "1");
+    }
+    assert_eq!((repeat(&mut cluster, &refusal, 9), cluster.task(1).status), (1, TaskStatus::Failed));
+}

@@ -5,7 +5,7 @@ use alloc::collections::BTreeMap;
 
 use crate::tests::{
     histories::{Replicas, SeedReporter, finish, must_cover, seeds},
-    journals::{New, ask, call, command, done, function, restart, signal, sleep, writing},
+    journals::{New, ask, begun, call, command, done, function, restart, signal, sleep, writing},
     random::{Rng, random_command, random_effect_result},
     *,
 };
@@ -39,6 +39,7 @@ fn history(rng: &mut Rng) -> usize {
             9..12 => from_outside(rng, state),
             12..14 => random_effect_result(rng, state),
             14 => Some(Command::AdvanceTime),
+            15 if rng.chance(5) => Some(Command::StartFromBackup { token_min: state.meta.token }),
             _ => None,
         };
         let command = chosen.unwrap_or_else(|| random_command(rng, state, next));
@@ -73,6 +74,10 @@ fn act(rng: &mut Rng, state: &State) -> Option<Command> {
         0..8 if length > 0 => end(AttemptResult::Parked { seen: length - u32::from(rng.chance(20)) }),
         8 if length > 0 => end(AttemptResult::Diverged(Failure::new("JOURNAL_DIVERGED", "other code"))),
         9 => Some(command(writing(state, task, vec![restart()], &[]))),
+        10 => end(AttemptResult::Failed(FailureReport {
+            no_verdict: Some(NoVerdict::Unfit(Unfit::Code)),
+            ..FailureReport::permanent(Failure::new("INVALID_PAYLOAD", "other code"))
+        })),
         _ => {
             let dropped = Vec::from_iter((1..=length).filter(|_| rng.chance(10)));
             let entries = (0..=rng.below(3)).map(|_| random_entry(rng)).collect();
@@ -83,11 +88,12 @@ fn act(rng: &mut Rng, state: &State) -> Option<Command> {
 
 fn random_entry(rng: &mut Rng) -> New {
     let time = Duration::from_millis(rng.below(3_000));
-    match rng.below(6) {
+    match rng.below(7) {
         0 => sleep(time),
         1 => signal(["add", "remove"][rng.below(2) as usize], Some(time)),
         2 | 3 => call("work"),
         4 => ask(time),
+        5 => begun(),
         _ => done("1"),
     }
 }

@@ -209,3 +209,13 @@ fn a_paused_job_is_sealed() {
     cluster.ok(Command::ResumeRun { run: run_id(1) });
     assert_eq!(placed(&cluster, 1, 1), Some((ANN, true)));
 }
+
+#[test]
+fn a_job_does_not_start_again_once_a_function_in_it_has_recorded_a_step() {
+    use super::journals::{command, done, writing};
+    let mut cluster = built(vec![script("test", &[0])]);
+    cluster.ok(command(writing(&cluster.state, step_task(1, 1), vec![done("1")], &[])));
+    leave(&mut cluster, ANN);
+    cluster.pass(60 * SECOND);
+    assert_eq!((code(&cluster, 1), cluster.run(1).steps[0].attempts), (WORKSPACE_LOST, 1));
+}

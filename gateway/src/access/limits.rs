@@ -78,6 +78,11 @@ impl<'a> Reach<'a> {
     }
 }
 
+/// The run in the path, or the run of the task in it.
+fn named_run(call: &Call) -> Option<RunId> {
+    call.run_id().ok().or_else(|| Some(call.task_id().ok()?.step()?.0))
+}
+
 /// Whether the caller's limits, if it has any, leave it some use of its route.
 pub(super) fn reaches_scope(caller: &Caller) -> bool {
     let scope = caller.endpoint.scope;
@@ -132,7 +137,7 @@ impl Gateway {
                 self.check_repository(call).await
             }
             Scope::Awaited => self.check_awaited(call, reach.started).await,
-            Scope::Run | Scope::Signal => self.check_run(call, call.run_id().ok(), workflows).await,
+            Scope::Run | Scope::Signal => self.check_run(call, named_run(call), workflows).await,
             Scope::Rerun => {
                 self.check_run(call, call.run_id().ok(), workflows).await?;
                 check_rerun(call)

@@ -4,6 +4,7 @@ pub mod backup;
 pub mod config;
 pub mod nodes;
 pub mod system;
+pub mod time;
 mod upgrade;
 
 use std::{sync::Arc, time::Duration};

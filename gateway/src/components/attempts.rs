@@ -162,6 +162,7 @@ fn no_verdict(ending: Ending) -> Option<NoVerdict> {
         (_, Some(orc_api::Unfit::BeforeStart)) => NoVerdict::Unfit(Unfit::BeforeStart),
         (_, Some(orc_api::Unfit::Halfway)) => NoVerdict::Unfit(Unfit::Halfway),
         (_, Some(orc_api::Unfit::FolderLost)) => NoVerdict::Unfit(Unfit::FolderLost),
+        (_, Some(orc_api::Unfit::Code)) => NoVerdict::Unfit(Unfit::Code),
         _ => return None,
     })
 }

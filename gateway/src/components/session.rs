@@ -86,7 +86,7 @@ async fn serve(
     let _prompt = gateway.cluster.apply_promptly();
     let (sink, frames) = socket.split();
     let mut frames = frames.peekable();
-    let mut writer = Writer { sink };
+    let mut writer = Writer { sink, skipped_ms: 0 };
     let first = match timeout(HELLO_TIMEOUT, next_text(&mut frames)).await {
         Ok(Ok(text)) => text,
         Ok(Err(_)) => return,
@@ -106,6 +106,7 @@ async fn serve(
         None => return,
     };
     let link = session.link();
+    writer.skipped_ms = gateway.skipped_ms();
     if writer.send(&[welcome(&gateway, &id, &link).into()]).await.is_err() {
         return;
     }
@@ -349,6 +350,8 @@ async fn drain(link: &SessionLink, answers: &mpsc::Sender<NodeMessage>) {
 /// Sends messages to the component.
 struct Writer {
     sink: Sink,
+    /// The time that a test had skipped before the welcome. The component's clock lags by later jumps.
+    skipped_ms: u64,
 }
 
 /// The component has disconnected, or it accepts no data.
@@ -368,7 +371,7 @@ impl Writer {
         loop {
             let first = tokio::select! {
                 order = session.next() => match order {
-                    Some(order) => to_message(gateway, order).await,
+                    Some(order) => to_message(gateway, order, gateway.skipped_ms() - self.skipped_ms).await,
                     None => return,
                 },
                 Some(answer) = answers.recv() => Some(answer.into()),
@@ -388,7 +391,7 @@ impl Writer {
             let mut over = frame.iter().any(is_bye);
             while !over && frame.len() < COALESCE_MAX && size(&frame) < FRAME_BYTES {
                 let next = match session.try_next() {
-                    Some(order) => to_message(gateway, order).await,
+                    Some(order) => to_message(gateway, order, gateway.skipped_ms() - self.skipped_ms).await,
                     None => None,
                 };
                 let Some(next) = next.or_else(|| answers.try_recv().ok().map(Outgoing::from)) else { break };
@@ -453,12 +456,14 @@ fn size(frame: &[Outgoing]) -> usize {
     frame.iter().map(|outgoing| 256 + payload(&outgoing.message) + setup(outgoing)).sum()
 }
 
-/// Converts an order to a message of the protocol. Returns `None` for an attempt that has ended.
-async fn to_message(gateway: &Gateway, order: Order) -> Option<Outgoing> {
+/// Converts an order to a message of the protocol. Returns `None` for an attempt that has ended. The component's
+/// clock lags by `lag_ms`.
+async fn to_message(gateway: &Gateway, order: Order, lag_ms: u64) -> Option<Outgoing> {
     let message = match order {
         Order::Task(delivery) => {
-            let order = gateway.task_order(&delivery).await?;
-            let begin_before = gateway.begin_before(&order.message);
+            let mut order = gateway.task_order(&delivery).await?;
+            let begin_before = gateway.begin_before(&order.message).map(|time| time.saturating_sub(lag_ms));
+            order.message.deadline = order.message.deadline.map(|time| time.saturating_sub(lag_ms));
             let mut task = WithSetup::new(NodeMessage::Task(order.message), order.setup);
             task.begin_before = begin_before;
             task.trace = order.trace;
@@ -469,7 +474,11 @@ async fn to_message(gateway: &Gateway, order: Order) -> Option<Outgoing> {
             return Some(task);
         }
         Order::Cancel(cancel) => NodeMessage::Cancel(cancel_order(&cancel)),
-        Order::Message(message) => NodeMessage::Message(message_order(&message)),
+        Order::Message(message) => {
+            let mut order = message_order(&message);
+            order.reply_before = order.reply_before.saturating_sub(lag_ms);
+            NodeMessage::Message(order)
+        }
         Order::Durable(message) => NodeMessage::Durable(durable_order(&message)?),
         Order::Bye(why) => NodeMessage::Bye(Bye {
             reason: match why {

@@ -1,17 +1,30 @@
 //! Keeps a retry from silently repeating a completed deployment. A failed item, a loop, and a block with `finally`
-//! are repeated as a whole.
+//! are repeated as a whole, except for the functions that continue in an item.
 
 use std::{
-    collections::{BTreeMap, btree_map::Entry},
+    collections::{BTreeMap, BTreeSet, btree_map::Entry},
     sync::Arc,
 };
 
-use orc_actors::plan::manual::was_undone;
+use orc_actors::plan::{PlanError, journals::Journals, manual::was_undone, reuse::Start};
 use orc_api::codes;
-use orc_domain::{Definition, Job, Role, RuleChange, Run, RunStatus, StepDef, StepStatus};
+use orc_domain::{
+    Definition, Job, Role, RuleChange, Run, RunStatus, Step, StepDef, StepStatus, TaskId, TaskJournal,
+};
 use orc_workflow::definition::is_handler;
 
 use crate::{Gateway, http::problem::Refusal};
+
+/// A run that the retry executes again.
+struct Repeated {
+    run: Arc<Run>,
+    /// Whether its completed steps run again too.
+    is_whole: bool,
+    /// Whether it follows a step that runs again, so that none of its functions continues.
+    follows_repeat: bool,
+    /// The top-level step or item around it.
+    top: Option<String>,
+}
 
 impl Gateway {
     pub(super) async fn refuse_repeated_effects(
@@ -26,28 +39,32 @@ impl Gateway {
         {
             return Ok(());
         }
-        // Each entry has a run, whether it is repeated as a whole, and the top-level step or item around it.
-        let mut open = vec![(run.clone(), false, None::<String>)];
-        while let Some((run, is_whole, top)) = open.pop() {
+        let mut open = vec![Repeated { run: run.clone(), is_whole: false, follows_repeat: false, top: None }];
+        let (journals, mut continued) = (Journals { archive: &self.cluster, definition }, BTreeSet::new());
+        while let Some(Repeated { run, is_whole, follows_repeat, top }) = open.pop() {
             if was_undone(&run) {
                 continue;
             }
             let steps = definition.block(run.block);
-            let is_completed = |place: usize| run.steps[place].status == StepStatus::Completed;
-            let has_acted = |place: &usize| {
-                (steps[*place].has_effects() && is_completed(*place))
-                    || run.steps[*place].journal.as_ref().is_some_and(|journal| journal.has_effects)
+            let continues = |step: &Step| {
+                step.journal.as_deref().and_then(last_writer).is_some_and(|task| continued.contains(&task))
             };
-            if let Some(place) = (0..steps.len()).find(|place| is_whole && has_acted(place)) {
+            let anew = Vec::from_iter(run.steps.iter().map(|step| is_whole && !continues(step)));
+            let is_completed = |place: usize| run.steps[place].status == StepStatus::Completed;
+            if let Some(place) =
+                (0..steps.len()).find(|at| anew[*at] && has_acted(&steps[*at], &run.steps[*at]))
+            {
                 return Err(refusal(&steps[place], &top.unwrap_or_default()));
             }
-            let mut repeated_calls = BTreeMap::new();
+            let (start, mut repeated_calls) = (Start::retry(&run, steps), BTreeMap::new());
             for (child, role) in self.cluster.children_of(&run).await? {
                 let (Role::Item { step, .. } | Role::Round { step, .. } | Role::Call { step, .. }) = role
                 else {
                     continue;
                 };
-                let step = usize::from(step);
+                let (follows_repeat, step) =
+                    (follows_repeat || start.anew.contains(&step), usize::from(step));
+                let is_whole = anew[step];
                 if is_completed(step) && !is_whole {
                     continue;
                 }
@@ -66,13 +83,16 @@ impl Gateway {
                 let is_loop = steps[step].as_block().is_some_and(|block| block.repeat.is_some());
                 let index = if let Role::Item { index, .. } = role { Some(index) } else { None };
                 if is_whole || is_loop || child.status != RunStatus::Completed {
-                    let own = || {
-                        index.map_or(steps[step].id.to_string(), |index| {
-                            format!("{}[{index}]", steps[step].id)
-                        })
-                    };
+                    if index.is_some() && !is_whole && !follows_repeat {
+                        let carried =
+                            journals.of_item(&steps[step], &child).await.map_err(PlanError::from)?;
+                        continued.extend(
+                            carried.iter().flat_map(|(_, step)| step.journals()).filter_map(last_writer),
+                        );
+                    }
                     let is_whole = is_whole || is_loop || role.is_item_or_call() || has_cleaned_up(&child);
-                    open.push((child, is_whole, top.clone().or_else(|| Some(own()))));
+                    let top = top.clone().or_else(|| Some(path_of(&steps[step], index)));
+                    open.push(Repeated { run: child, is_whole, follows_repeat, top });
                 }
             }
         }
@@ -80,8 +100,22 @@ impl Gateway {
     }
 }
 
+fn has_acted(def: &StepDef, step: &Step) -> bool {
+    (def.has_effects() && step.status == StepStatus::Completed)
+        || step.journal.as_ref().is_some_and(|journal| journal.has_effects)
+}
+
+/// Identifies a journal, also after a retry has taken it over.
+fn last_writer(journal: &TaskJournal) -> Option<TaskId> {
+    journal.spans.last().map(|span| span.task)
+}
+
 fn has_cleaned_up(run: &Run) -> bool {
     run.handling.iter().flat_map(|handling| &handling.started).any(|(job, _)| *job == Job::Finally)
+}
+
+fn path_of(step: &StepDef, index: Option<u32>) -> String {
+    index.map_or(step.id.to_string(), |index| format!("{}[{index}]", step.id))
 }
 
 fn refusal(step: &StepDef, top: &str) -> Refusal {

@@ -7,21 +7,17 @@ use orc_domain::{Awaited, EntryKind, EntryState, JournalEntry, RunId, Step};
 
 use crate::{Gateway, http::problem::Refusal};
 
-const PAGE_ENTRIES_MAX: usize = 1_000;
-const PAGE_BYTES: usize = 1024 * 1024;
-
 impl Gateway {
     /// Returns the earlier child runs of those calls.
     pub(super) async fn repeated_calls(&self, step: &Step) -> Result<BTreeSet<RunId>, Refusal> {
-        let keys = Vec::from_iter(step.journal.iter().flat_map(|journal| journal.keys_after(0)));
-        let mut entries = Vec::with_capacity(keys.len());
-        while entries.len() < keys.len() {
-            let page = Vec::from_iter(keys[entries.len()..].iter().copied().take(PAGE_ENTRIES_MAX));
-            // A function cannot go on without its entries, and then repeats nothing.
-            let Some(found) = self.cluster.find_journal_entries(page.clone(), PAGE_BYTES).await? else {
-                return Ok(BTreeSet::new());
-            };
-            entries.extend(page.iter().zip(found).map(|(key, entry)| (key.1, JournalEntry::clone(&entry))));
+        let Some(journal) = &step.journal else { return Ok(BTreeSet::new()) };
+        let (mut entries, mut after) = (Vec::new(), 0);
+        // A function cannot go on without its entries, and then repeats nothing.
+        while let Some(page) = self.journal_entries(journal, after).await?
+            && let Some(((_, last), _)) = page.last()
+        {
+            after = *last;
+            entries.extend(page.iter().map(|((_, number), entry)| (*number, JournalEntry::clone(entry))));
         }
         Ok(repeated(&entries))
     }

@@ -10,8 +10,8 @@ use orc_api::{
     },
 };
 use orc_domain::{
-    Command, EntryKind, EntryName, EntryState, Failure, JournalCommand, Json, NewEntry, Rejection, TaskId,
-    TaskJournal, Token, WriteJournal,
+    Command, EntryKey, EntryKind, EntryName, EntryState, Failure, JournalCommand, JournalEntry, Json,
+    NewEntry, Rejection, TaskId, TaskJournal, Token, WriteJournal,
 };
 use orc_services::secrets::Redaction;
 
@@ -121,18 +121,29 @@ async fn page(
     journal: &TaskJournal,
     after: u32,
 ) -> Result<JournalPage, Refusal> {
-    let keys = Vec::from_iter(journal.keys_after(after).take(PAGE_ENTRIES_MAX));
-    let Some(entries) = gateway.cluster.find_journal_entries(keys.clone(), PAGE_BYTES).await? else {
+    let Some(entries) = gateway.journal_entries(journal, after).await? else {
         let lost =
             Refusal::new(codes::JOURNAL_LOST, format!("entries in the journal of {task} have been deleted"));
         return Err(lost.hint("if its run was deleted during a retry, begin again with `orc runs rerun`"));
     };
     let mut page = JournalPage::default();
-    page.entries =
-        keys.iter().zip(entries).map(|(key, entry)| render::journal::entry(task, *key, &entry)).collect();
+    page.entries = entries.iter().map(|(key, entry)| render::journal::entry(task, *key, entry)).collect();
     page.length = journal.length;
     page.stopping = journal.stopping.as_ref().map(|stopping| stopping.reason.to_string());
     Ok(page)
+}
+
+impl Gateway {
+    /// One page of the entries behind `after`, or `None` if they have been deleted.
+    pub(crate) async fn journal_entries(
+        &self,
+        journal: &TaskJournal,
+        after: u32,
+    ) -> Result<Option<Vec<(EntryKey, Arc<JournalEntry>)>>, Refusal> {
+        let keys = Vec::from_iter(journal.keys_after(after).take(PAGE_ENTRIES_MAX));
+        let entries = self.cluster.find_journal_entries(keys.clone(), PAGE_BYTES).await?;
+        Ok(entries.map(|entries| keys.into_iter().zip(entries).collect()))
+    }
 }
 
 fn write(gateway: &Gateway, call: &Call, task: TaskId, body: &SyncJournal) -> Result<WriteJournal, Refusal> {

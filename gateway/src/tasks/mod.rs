@@ -1,5 +1,6 @@
 //! `/tasks`: read, list, wait for and cancel tasks.
 
+pub mod awaits;
 pub mod backlog;
 pub mod batch;
 pub mod create;

@@ -28,6 +28,8 @@ pub struct ServerConfig {
     pub data_dir: PathBuf,
     /// The data folder is temporary and is deleted when the server stops.
     pub ephemeral: bool,
+    /// Tests may move the time forward. Only `orc dev` sets this.
+    pub has_movable_clock: bool,
     /// Address of the HTTP server.
     pub listen: SocketAddr,
     /// The address on which this node listens for other nodes.
@@ -162,7 +164,6 @@ impl ServerConfig {
         notes.extend(limits.note());
         let rules = reader.rules();
         let access = reader.access(rules);
-        let browsers = access.accept_names(browsers);
         reader.errors.extend(orc_internal::outside::Times::from_env().err());
         let secrets_file = reader.text("secrets-file").map(PathBuf::from);
         #[cfg(feature = "integrations")]
@@ -174,6 +175,7 @@ impl ServerConfig {
             node_id,
             data_dir,
             ephemeral,
+            has_movable_clock: false,
             listen,
             peer_listen,
             advertise_http,
@@ -193,7 +195,7 @@ impl ServerConfig {
             verify_interval,
             memory_max,
             secrets_file,
-            browsers,
+            browsers: access.accept_names(browsers),
             public_url,
             ui_dir,
             trusted_proxies,

@@ -323,7 +323,17 @@ fn gateway_settings(config: &ServerConfig, public_url: PublicUrl, is_founder: bo
     #[cfg(not(feature = "integrations"))]
     let exports_traces = false;
     let (browsers, manual) = (config.browsers.clone(), Manual(orc_ui::MANUAL));
-    GatewaySettings { limits, browsers, public_url, dashboard, manual, exports_traces, is_founder }
+    let has_movable_clock = config.has_movable_clock;
+    GatewaySettings {
+        limits,
+        browsers,
+        public_url,
+        dashboard,
+        manual,
+        exports_traces,
+        is_founder,
+        has_movable_clock,
+    }
 }
 
 /// The parts of a node that are prepared before its gateway exists.
@@ -398,6 +408,7 @@ impl Node {
             memory,
             rules: config.rules,
             jobs: jobs.clone(),
+            followed_seq: handles.followed_seq.clone(),
         });
         handles.start_jobs(&jobs, replica_adapter.clone(), replica_adapter);
         jobs::start_after_actors(&jobs, &services, &proposer, &handles.coordinator, &config.data_dir, room);

@@ -100,7 +100,10 @@ impl ReplicatedState for ReplicaAdapter {
         })
     }
 
-    fn new_stuck_report(&self) -> BoxFuture<'static, Option<BTreeSet<Text>>> {
+    fn new_stuck_report(
+        &self,
+        waits: Vec<orc_domain::HandlerWait>,
+    ) -> BoxFuture<'static, Option<BTreeSet<Text>>> {
         let replica = self.replica.clone();
         // The read fails if the node is stopping. In that case, report no deadlocks.
         Box::pin(async move {
@@ -108,7 +111,7 @@ impl ReplicatedState for ReplicaAdapter {
             while !search.is_done() {
                 search = replica.reader().inspect(move |state| search.advance(state)).await.ok()?;
             }
-            replica.reader().inspect(move |state| search.new_report(state)).await.ok()?
+            replica.reader().inspect(move |state| search.new_report(state, &waits)).await.ok()?
         })
     }
 

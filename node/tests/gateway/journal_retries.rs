@@ -185,3 +185,140 @@ async fn a_restart_returns_the_signal_of_a_dropped_wait() {
     assert_eq!(attempt.entry(5).await["value"], 7);
     worker.finish(&attempt.task, json!(1)).await;
 }
+
+impl Attempt {
+    async fn begin_effects(&self) {
+        self.write(json!({ "key": "charge#0", "kind": "step", "state": "started" }), &[]).await;
+    }
+
+    fn length(&self) -> u64 {
+        self.task["journalLength"].as_u64().unwrap_or(0)
+    }
+}
+
+#[tokio::test]
+async fn the_function_of_a_failed_item_continues_in_each_retry_and_takes_no_signal_twice() {
+    let (node, worker) = node_and_worker("each-order").await;
+    let (items, function) = (
+        json!({ "items": "[1, 2]", "maxParallel": 1, "failFast": false }),
+        json!({ "action": "each-order" }),
+    );
+    let inner = json!({ "foreach": { "items": "[1]", "as": "part", "index": "at" }, "steps": [function] });
+    continue_items(&node, &worker, json!({ "foreach": items, "action": "each-order" })).await;
+    continue_items(&node, &worker, json!({ "foreach": items, "steps": [function] })).await;
+    continue_items(&node, &worker, json!({ "foreach": items, "steps": [inner] })).await;
+}
+
+async fn continue_items(node: &NodeClient, worker: &PollingWorker, each: Value) {
+    let mut run = start_run(node, &json!({ "name": "orders", "steps": [each] })).await;
+    let pay = async |run: &str, amount| node.post(&format!("/runs/{run}/signals/pay"), amount).await.ok(200);
+    pay(&run, "1").await;
+    for is_paid in [true, false] {
+        let attempt = Attempt::take(node, worker).await;
+        attempt.begin_effects().await;
+        if is_paid {
+            attempt.write(wait("pay#0", "signal", "pay"), &[]).await;
+        }
+        worker.fail_taken(&attempt.task).await;
+    }
+    // The second item never starts in this retry, and the first run is gone before the next one.
+    let again = id_of(&retry(node, &run).await.ok(201));
+    assert_eq!(Attempt::take(node, worker).await.length(), 3);
+    node.post(&format!("/runs/{again}/terminate"), "{}").await.ok(200);
+    node.call(Method::DELETE, &format!("/runs/{run}"), "").await;
+    run = id_of(&retry(node, &again).await.ok(201));
+    let first = Attempt::take(node, worker).await;
+    first.write(wait("pay#1", "signal", "pay"), &[]).await;
+    pay(&run, "2").await;
+    assert_eq!([first.entry(3).await, first.entry(5).await].map(|entry| entry["value"].clone()), [1, 2]);
+    worker.finish(&first.task, json!(1)).await;
+    let second = Attempt::take(node, worker).await;
+    assert_eq!((second.length(), &second.entry(1).await["state"]), (1, &json!("started")));
+    worker.finish(&second.task, json!(2)).await;
+    assert_eq!(ended(node, &run).await["status"], "completed");
+}
+
+#[tokio::test]
+async fn a_function_after_a_repeated_step_of_its_item_begins_anew_unless_it_has_effects() {
+    let (node, worker) = node_and_worker("second-in-item").await;
+    let steps = json!([{ "emit": { "type": "prepared" } }, { "action": "second-in-item" }]);
+    let definition =
+        json!({ "name": "second", "steps": [{ "foreach": { "items": "[1]" }, "steps": steps }] });
+    for has_effects in [false, true] {
+        let run = start_run(&node, &definition).await;
+        let attempt = Attempt::take(&node, &worker).await;
+        match has_effects {
+            true => attempt.begin_effects().await,
+            false => attempt.write(done("look#0", "step", 1), &[]).await,
+        }
+        worker.fail_taken(&attempt.task).await;
+        let answer = retry(&node, &run).await;
+        if has_effects {
+            answer.problem(409, "INVALID_TRANSITION");
+        } else {
+            answer.ok(201);
+            assert_eq!(worker.complete(json!(1)).await["journalLength"], Value::Null);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_block_is_not_tried_again_once_a_function_in_it_has_begun_effects() {
+    let (node, worker) = node_and_worker("in-block").await;
+    let block =
+        json!({ "id": "pay", "retry": { "limit": 5, "delay": 1 }, "steps": [{ "action": "in-block" }] });
+    let run = start_run(&node, &json!({ "name": "in block", "steps": [block] })).await;
+    worker.fail().await;
+    let attempt = Attempt::take(&node, &worker).await;
+    attempt.begin_effects().await;
+    worker.fail_taken(&attempt.task).await;
+    let is_stopped = |run: Value| {
+        run["error"]["message"].as_str().is_some_and(|text| text.contains("`pay` is not tried again"))
+    };
+    assert!(is_stopped(ended(&node, &run).await));
+    let again = id_of(&retry(&node, &run).await.ok(201));
+    assert_eq!(worker.fail().await["journalLength"], 1);
+    assert!(is_stopped(ended(&node, &again).await));
+}
+
+#[tokio::test]
+async fn an_item_with_effects_does_not_begin_anew_in_a_changed_list_or_after_a_repeated_step() {
+    let (node, worker) = node_and_worker("listed").await;
+    let charge_and_fail = async || {
+        let attempt = Attempt::take(&node, &worker).await;
+        attempt.begin_effects().await;
+        worker.fail_taken(&attempt.task).await;
+    };
+    let each = json!({ "foreach": { "items": "state('listed.orders')" }, "action": "listed" });
+    node.put("/state/keys/listed.orders", r#"{"value": ["b"]}"#).await;
+    let run = start_run(&node, &json!({ "name": "listed", "steps": [each] })).await;
+    charge_and_fail().await;
+    node.put("/state/keys/listed.orders", r#"{"value": ["a", "b"]}"#).await;
+    let again = id_of(&retry(&node, &run).await.ok(201));
+    assert_eq!(ended(&node, &again).await["error"]["code"], "JOURNAL_LOST");
+    node.put("/state/keys/listed.orders", r#"{"value": ["b"]}"#).await;
+    retry(&node, &again).await.ok(201);
+    assert_eq!(worker.complete(json!(1)).await["journalLength"], 1);
+
+    let cleanup = json!({ "if": "always()", "steps": [each] });
+    let run =
+        start_run(&node, &json!({ "name": "listed", "steps": [{ "action": "listed" }, cleanup] })).await;
+    worker.fail().await;
+    charge_and_fail().await;
+    retry(&node, &run).await.problem(409, "INVALID_TRANSITION");
+}
+
+#[tokio::test]
+async fn a_cleanup_with_effects_does_not_end_the_retries_of_its_block() {
+    let (node, worker) = node_and_worker("cleaned").await;
+    let steps = json!([{ "action": "cleaned" }]);
+    let block = json!({ "retry": { "limit": 2, "delay": 1 }, "steps": steps, "finally": steps });
+    let run = start_run(&node, &json!({ "name": "cleaned", "steps": [block] })).await;
+    worker.fail().await;
+    let cleanup = Attempt::take(&node, &worker).await;
+    cleanup.begin_effects().await;
+    worker.finish(&cleanup.task, json!(1)).await;
+    worker.complete(json!(1)).await;
+    worker.complete(json!(1)).await;
+    assert_eq!(ended(&node, &run).await["status"], "completed");
+}

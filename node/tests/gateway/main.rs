@@ -23,6 +23,7 @@ mod event_source;
 mod examples;
 mod exposition;
 mod functions;
+mod handlers;
 mod health;
 mod invalid_requests;
 // Only a debug build can make a job panic.
@@ -58,6 +59,7 @@ mod scheduling;
 mod scopes;
 mod scripts;
 mod signals;
+mod skipped_time;
 mod state;
 mod steps;
 mod streams;

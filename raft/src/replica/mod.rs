@@ -177,6 +177,11 @@ impl Replica {
         self.inner.core.clock.now()
     }
 
+    /// Moves the cluster time forward, for tests of workflows. It has an effect only on the leader.
+    pub fn skip_time_to(&self, time: Timestamp) {
+        self.reader().adopt_time(time);
+    }
+
     /// The wall clock of this node, for times that other systems verify.
     pub fn wall_time(&self) -> Timestamp {
         crate::clock::wall_time()

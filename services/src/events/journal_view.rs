@@ -11,7 +11,7 @@ pub(super) fn kind(event: &JournalEvent) -> &'static str {
         JournalChange::Written(_) => "task.recorded",
         JournalChange::WaitEnded { .. } => "task.waitEnded",
         JournalChange::Dropped(_) => "task.waitsDropped",
-        JournalChange::Parked { .. } | JournalChange::Diverged(_) => "task.parked",
+        JournalChange::Parked { .. } | JournalChange::Diverged(_) | JournalChange::HeldBack => "task.parked",
         JournalChange::Stopping(_) => "task.cleaningUp",
     }
 }
@@ -27,7 +27,7 @@ pub(super) fn describe(event: &JournalEvent, names: &dyn Names) -> EventContent 
         JournalChange::Written(entries) => data.with("count", entries.len()),
         JournalChange::WaitEnded { number, .. } => data.with("entry", *number),
         JournalChange::Dropped(numbers) => data.with("count", numbers.len()),
-        JournalChange::Parked { .. } => data,
+        JournalChange::Parked { .. } | JournalChange::HeldBack => data,
         JournalChange::Diverged(_) => data.with("diverged", true),
         JournalChange::Stopping(stopping) => data.with("isOver", stopping.until.is_none()),
     })

@@ -253,7 +253,12 @@ impl Cluster {
             // either.
             let Some(run) = self.find_run(id).await?.filter(|run| run.status.is_terminal()) else { continue };
             spans.extend(journals::spans_of(&run));
-            to_delete.extend(item_row_keys(&run).map(RowToDelete::ForEach));
+            for key in item_row_keys(&run) {
+                let row = self.find_foreach_items(key).await?;
+                let continued = row.iter().flat_map(|row| &row.items).flat_map(|item| item.journals());
+                spans.extend(continued.flat_map(|journal| &journal.spans).map(|span| (id, *span)));
+                to_delete.push(RowToDelete::ForEach(key));
+            }
             let abandoned = run.steps.iter().flat_map(|step| &step.abandoned).copied();
             // A `foreach` that was skipped after a restart of its job has left one row of items.
             let skipped =
@@ -302,7 +307,7 @@ fn children_in_row(run: &Run) -> BTreeMap<RunId, Role> {
 fn has_children_or_items(run: &Run) -> bool {
     !children_in_row(run).is_empty()
         || item_row_keys(run).next().is_some()
-        || run.steps.iter().any(|step| !step.abandoned.is_empty() || step.journal.is_some())
+        || run.steps.iter().any(|step| !step.abandoned.is_empty() || step.journals().next().is_some())
 }
 
 /// The keys of all rows that store `foreach` items of this run.

@@ -1,6 +1,6 @@
 //! Finds the journals of live tasks, and builds the commands that release those of deleted runs.
 
-use orc_domain::{Command, JournalCommand, JournalSpan, Run, RunId, TaskId, TaskJournal};
+use orc_domain::{Command, JournalCommand, JournalSpan, Run, RunId, Step, TaskId, TaskJournal};
 
 use super::Cluster;
 
@@ -30,7 +30,7 @@ impl Cluster {
 
 /// The entries that a run uses.
 pub(super) fn spans_of(run: &Run) -> impl Iterator<Item = (RunId, JournalSpan)> + '_ {
-    let journals = run.steps.iter().filter_map(|step| step.journal.as_ref());
+    let journals = run.steps.iter().flat_map(Step::journals);
     journals.flat_map(|journal| &journal.spans).map(|span| (run.id, *span))
 }
 

@@ -3,6 +3,7 @@
 
 pub mod debounce;
 pub mod files;
+pub mod journals;
 pub mod manual;
 pub mod progress;
 pub mod request;

@@ -15,9 +15,8 @@ use super::{
         BlockPlace, Gone, LostArtifacts, contains, has_completed_effects, has_workspaces,
         order_tolerated_failures, steps_without_files,
     },
-    reuse::{
-        Start, carried, continue_journals, keeps_items, last_round, reusable_items, size_of, uncached_steps,
-    },
+    journals::Journals,
+    reuse::{Start, carried, keeps_items, last_round, reusable_items, size_of, uncached_steps},
 };
 use crate::Archive;
 
@@ -144,7 +143,8 @@ impl Progress {
                 return Err(PlanError::RepeatsEffects(steps[usize::from(*place)].id.clone()));
             }
         }
-        continue_journals(run, &start, &mut progress.carried);
+        Journals { archive, definition }.carry(run, &start, &mut progress.carried).await?;
+        progress.fit()?;
         Ok(progress)
     }
 

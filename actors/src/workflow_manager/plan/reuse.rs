@@ -201,25 +201,6 @@ pub fn uncached_steps(run: &Run, steps: &[StepDef], carried: &[(StepIx, Step)]) 
     open.filter(is_anew).map(|(step_index, _)| (step_index, anew())).collect()
 }
 
-/// Lets the functions that a new run executes again go on with their journals, unless `start` repeats their steps.
-pub fn continue_journals(run: &Run, start: &Start, carried: &mut Vec<(StepIx, Step)>) {
-    for (step_index, step) in (0..).zip(&run.steps).filter(|(step_index, _)| !start.anew.contains(step_index))
-    {
-        let Some(journal) = step.journal.as_ref().map(|journal| Box::new(journal.continued())) else {
-            continue;
-        };
-        match carried.iter_mut().find(|(known, _)| *known == step_index) {
-            Some((_, known)) if known.status.is_terminal() => {}
-            Some((_, played)) => played.journal = Some(journal),
-            None => {
-                // An output from the cache does not replace work that has begun.
-                let cache = Some(Box::new(StepCache::Anew(None)));
-                carried.push((step_index, Step { journal: Some(journal), cache, ..Step::pending() }));
-            }
-        }
-    }
-}
-
 /// Whether a `foreach` step that runs again can reuse its completed items. False if `start` requires all of
 /// its items to run again.
 pub fn keeps_items(start: &Start, step_index: StepIx) -> bool {
@@ -246,7 +227,9 @@ pub fn reusable_items(
 /// The approximate size of a reused step, in bytes.
 pub fn size_of(step: &Step) -> usize {
     let decided = step.decision.as_ref().map_or(0, |decision| decision.inputs.as_str().len());
-    64 + step.json_bytes() + decided
+    let items = step.continued.iter().map(|(_, item)| item.given.value.as_str().len());
+    let journals = step.journals().map(|journal| 64 + 32 * journal.spans.len());
+    64 + step.json_bytes() + decided + items.chain(journals).sum::<usize>()
 }
 
 /// Copies a definition and replaces the config of one task. The copy gets a new id.
@@ -385,7 +368,7 @@ mod tests {
     #[test]
     fn completed_items_are_reused_except_for_the_named_item() {
         let definition = workflow();
-        let item = |outcome| ForEachItem { given: Item::new("1"), run: None, outcome };
+        let item = |outcome| ForEachItem { outcome, ..ForEachItem::new(Item::new("1")) };
         let done = || Some(StepOutcome::Completed(Json::from("2")));
         let items = [item(done()), item(None), item(done()), item(Some(StepOutcome::Cancelled("x".into())))];
         let indexes = |start: &Start| -> Vec<u32> {

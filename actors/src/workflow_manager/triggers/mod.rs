@@ -12,7 +12,10 @@ mod waiters;
 mod waits;
 
 use std::{
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -52,11 +55,13 @@ struct Leader {
     proposer: ProposerHandle,
     /// The lost cluster may have handled the events before this one.
     restore_seq: OnceLock<u64>,
+    /// The number of the last event that has been handled.
+    followed_seq: Arc<AtomicU64>,
 }
 
 /// Follows the event log until the node stops. The caller drops the future when the leadership ends.
-pub async fn follow(state: Arc<dyn TriggerSource>, proposer: ProposerHandle) {
-    let leader = Leader { state, proposer, restore_seq: OnceLock::new() };
+pub async fn follow(state: Arc<dyn TriggerSource>, proposer: ProposerHandle, followed_seq: Arc<AtomicU64>) {
+    let leader = Leader { state, proposer, restore_seq: OnceLock::new(), followed_seq };
     while let Err(Unreadable::Failed(error)) = leader.follow().await {
         warn!(%error, "events cannot be read now: the runs that they trigger start later");
         sleep(PAUSE_READ).await;
@@ -129,6 +134,7 @@ impl<'a> Follower<'a> {
     ) -> Result<(), Unreadable> {
         self.catch_up().await?;
         loop {
+            self.leader.followed_seq.store(self.progress.at().seq, Ordering::Release);
             let due = self.progress.due(self.index.is_empty());
             tokio::select! {
                 received = live_events.recv() => match received {

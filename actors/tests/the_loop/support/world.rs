@@ -263,7 +263,10 @@ impl ReplicatedState for View {
         Box::pin(async move { outstanding(&world.state.lock()).collect() })
     }
 
-    fn new_stuck_report(&self) -> BoxFuture<'static, Option<BTreeSet<Text>>> {
+    fn new_stuck_report(
+        &self,
+        waits: Vec<orc_domain::HandlerWait>,
+    ) -> BoxFuture<'static, Option<BTreeSet<Text>>> {
         let world = self.world.clone();
         Box::pin(async move {
             world.sweeps.fetch_add(1, Ordering::AcqRel);
@@ -272,7 +275,7 @@ impl ReplicatedState for View {
                 Some(found) => (found != *world.state.lock().meta.stuck).then_some(found),
                 None => {
                     let state = world.state.lock();
-                    orc_domain::StuckSearch::complete(&state).new_report(&state)
+                    orc_domain::StuckSearch::complete(&state).new_report(&state, &waits)
                 }
             }
         })

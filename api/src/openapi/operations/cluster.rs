@@ -35,6 +35,12 @@ fn whole() -> Vec<Operation> {
         post(CLUSTER_SNAPSHOT, "createRaftSnapshot", "Take a Raft snapshot")
             .about("The node that answers takes the snapshot.")
             .ok::<SnapshotMade>("The log index of the snapshot."),
+        get(CLUSTER_TIME, "getClusterTime", "Read the time").ok::<ClusterTime>("The cluster's time."),
+        put(CLUSTER_TIME, "advanceClusterTime", "Skip time in a test")
+            .about("Only `orc dev --ephemeral` with one node [moves its time](/docs/guides/testing-workflows).")
+            .body::<AdvanceTime>(r#"{"time": "2020-01-01T00:00:00Z"}"#)
+            .ok::<ClusterTime>("The time that the cluster has reached.")
+            .fails(&[409]),
         post(CLUSTER_UPGRADE, "upgradeCluster", "Finish an upgrade")
             .about("Raises the version of the rules. After that, the nodes [cannot go back](/docs/operations/upgrade).")
             .ok::<RulesRaised>("The version of the rules.")

@@ -74,6 +74,10 @@ fn attempts() -> Vec<Operation> {
             .reads()
             .body::<AttemptHeartbeat>(r#"{"token": $FENCING_TOKEN}"#)
             .ok::<AttemptPulse>("Whether the attempt should stop."),
+        post(TASK_AWAITS, "reportWait", "Report that a handler waits")
+            .about("The libraries call this, so that the cluster can report [handlers that block each other](/docs/reference/worker-protocol#handlers-that-wait).")
+            .body::<ReportWait>(r#"{"token": $FENCING_TOKEN, "id": "$RUN"}"#)
+            .ok::<WaitReported>("When to report again."),
         post(TASK_SPENDING, "reportSpending", "Report what an agent has spent")
             .about("Report 0 before the agent starts, to learn its [budgets](/docs/agents/budgets).")
             .body::<ReportSpending>(r#"{"token": $FENCING_TOKEN, "costUsd": 0}"#)

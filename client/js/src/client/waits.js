@@ -4,6 +4,7 @@ import { OrcError } from '../errors.js';
 import { isNode } from '../platform/index.js';
 import { after, backoff, checkTimeout, onAbort, sleep } from '../time.js';
 import { Slots } from './slots.js';
+import { beginWait } from './wait-reports.js';
 
 /** @import { WaitOptions } from './polling.js' */
 /** @import { Transport } from './transport.js' */
@@ -50,6 +51,7 @@ export class Waits {
     checkTimeout(timeout);
     const deadline = performance.now() + timeout;
     this.#count++;
+    const endWait = beginWait(id);
     try {
       for (;;) {
         const view = await this.#next(id, `${path}/wait`, Math.max(deadline - performance.now(), 0), signal);
@@ -62,6 +64,7 @@ export class Waits {
         await sleep(backoff(1), signal);
       }
     } finally {
+      endWait?.();
       // A shared call would keep the process alive.
       if (--this.#count === 0) this.#stopLanes();
     }

@@ -1,6 +1,7 @@
 // The public interface of the package.
 
 export { Client } from '../client/client.js';
+export { DevCluster } from '../client/dev-cluster.js';
 export { OrcError, TaskError } from '../errors.js';
 export { checkFunctions } from '../functions/check.js';
 export { defineFunction } from '../functions/definition.js';

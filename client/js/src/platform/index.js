@@ -59,6 +59,14 @@ export async function loadPlatform() {
 }
 
 /**
+ * Storage for a value that follows asynchronous calls. Browsers have none.
+ * @returns {any}
+ */
+export function createAsyncStorage() {
+  return isNode ? new (process.getBuiltinModule('node:async_hooks').AsyncLocalStorage)() : undefined;
+}
+
+/**
  * The value of an environment variable, unless it is empty.
  * @param {string} name
  */

@@ -1,5 +1,7 @@
 // One attempt of a task, from its start until the cluster has accepted or refused its result.
 
+import { path } from '../client/address.js';
+import { withWaitReports } from '../client/wait-reports.js';
 import { findTaskError, isTaskError, noVerdictOf, TaskError, usage } from '../errors.js';
 import { after } from '../time.js';
 import { Heartbeats } from './heartbeats.js';
@@ -102,7 +104,11 @@ export class Attempt {
     if (this.#isOver) return;
     try {
       if (this.#stopReason) throw this.#stopReason;
-      const output = await handler(taskOf(order), context);
+      const reportWait = (/** @type {string} */ id) =>
+        client.request('POST', path`/tasks/${this.ref.taskId}/awaits`, {
+          body: { token: this.ref.token, id },
+        });
+      const output = await withWaitReports(reportWait, () => handler(taskOf(order), context));
       if (this.#stopReason && (this.#isParked || output === undefined)) throw this.#stopReason;
       // A handler that was asked to stop may return partial work. Cleanup can read it, but the attempt fails.
       const result = this.#stopReason

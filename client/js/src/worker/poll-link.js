@@ -12,6 +12,8 @@ import { isRefusal } from './protocol.js';
 const POLL_WAIT = 20_000;
 const RESEND_PAUSE = 1000;
 const ANSWERED_MAX = 1024;
+/** A test can skip the cluster's time. A smaller difference may be the delay of an answer. */
+const JUMP_MIN = 1000;
 /** The lists in the answer to a poll, with the type of their messages. */
 const ORDERS = { tasks: 'task', cancels: 'cancel', messages: 'message', durable: 'durable' };
 
@@ -44,10 +46,13 @@ export class PollLink {
         signal: this.#life.signal,
       });
       // The first poll only opens the session. A wait of 1 ms could end before that.
-      for (let isFirst = true; ; isFirst = false) {
+      for (let isFirst = true, offset = 0; ; isFirst = false) {
         const wait = isFirst ? 50 : POLL_WAIT;
         const polled = await this.#post(path`/components/${id}/poll`, { wait }, { wait, once: true });
-        if (isFirst) receive({ type: 'welcome', time: polled.time });
+        if (isFirst || polled.time - Date.now() > offset + JUMP_MIN) {
+          offset = polled.time - Date.now();
+          receive({ type: isFirst ? 'welcome' : 'time', time: polled.time });
+        }
         for (const [list, type] of Object.entries(ORDERS)) {
           for (const order of polled[list] ?? []) {
             if (!this.#answered.has(`${order.taskId}/${order.token}`)) receive({ ...order, type });

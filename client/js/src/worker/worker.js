@@ -357,6 +357,9 @@ export class Worker {
     const held = this.#attempts.get(message.taskId);
     const attempt = held?.ref.token === message.token ? held : undefined;
     switch (message.type) {
+      case 'time':
+        this.#outlet.clockOffset = message.time - Date.now();
+        return;
       case 'task':
         if (held && held.ref.token >= message.token) return;
         held?.forget();

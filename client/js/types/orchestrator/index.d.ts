@@ -1,4 +1,5 @@
 export { Client } from '../client/client.js';
+export { DevCluster } from '../client/dev-cluster.js';
 export { OrcError, TaskError } from '../errors.js';
 export { checkFunctions } from '../functions/check.js';
 export { defineFunction } from '../functions/definition.js';

@@ -105,6 +105,11 @@ export declare const isNode: boolean;
  */
 export declare function loadPlatform(): Promise<Platform>;
 /**
+ * Storage for a value that follows asynchronous calls. Browsers have none.
+ * @returns {any}
+ */
+export declare function createAsyncStorage(): any;
+/**
  * The value of an environment variable, unless it is empty.
  * @param {string} name
  */

@@ -1,4 +1,4 @@
-"""Tests durable functions without a cluster.
+"""Tests durable functions without a cluster, and workflow files on a `DevCluster`.
 
 Example:
     run = FunctionRun(newsletter, {"user": "ada"})
@@ -22,6 +22,7 @@ from ._functions.branch import DivergedError, MisuseError
 from ._functions.entries import VALUE_BYTES_MAX, failure
 from ._functions.execution import Ending, RecordedError
 from ._testing.determinism import Auditor, NondeterminismError
+from ._testing.dev_cluster import DevCluster
 from ._testing.host import Account, MemoryHost
 from ._testing.memory import MemoryJournal, Wait
 from ._values import Duration, Encoder, encode_json, json_bytes, milliseconds, present
@@ -31,7 +32,7 @@ from ._worker.questions import Question
 from ._worker.threads import in_own_loop
 from .views import JournalEntry
 
-__all__ = ["FunctionRun", "NondeterminismError"]
+__all__ = ["DevCluster", "FunctionRun", "NondeterminismError"]
 
 _TIMERS_MAX = 1000
 _NO_VERDICTS_MAX = 20

@@ -31,10 +31,10 @@ mod write;
 use alloc::{boxed::Box, format, vec, vec::Vec};
 
 use crate::{
-    Awaited, EntryState, Event, Failure, FailureReport, JournalChange, JournalCommand, JournalEvent, Json,
-    OpenWait, QuestionChange, QuestionStatus, Rejection, Run, RunId, RunStatus, State, StepIx, StepOutcome,
-    StepStatus, Stopping, Task, TaskId, TaskJournal, Text,
-    decide::{Decided, begin::StepContext, child, lost_work, run, task},
+    Awaited, EntryState, Event, Failure, FailureReport, Item, JournalChange, JournalCommand, JournalEvent,
+    Json, OpenWait, QuestionChange, QuestionStatus, Rejection, Run, RunId, RunStatus, State, Step, StepIx,
+    StepOutcome, StepStatus, Stopping, Task, TaskId, TaskJournal, Text,
+    decide::{Decided, begin::StepContext, child, lost_work, no_verdict, run, task},
 };
 
 pub(super) fn decide(state: &State, command: &JournalCommand) -> Decided {
@@ -62,8 +62,12 @@ pub(super) fn park(state: &State, task: &Task, seen: u32) -> Vec<Event> {
     task::fail(state, task, FailureReport::permanent(Failure::new("FLOW_MISUSED", message)))
 }
 
-/// Pauses the run of a task whose code does not fit its journal. A task that cannot pause fails.
+/// Pauses the run of a task whose journal fits the code of no worker. A task that cannot pause fails.
 pub(super) fn diverge(state: &State, task: &Task, failure: &Failure) -> Vec<Event> {
+    let diverged = JournalChange::Diverged(failure.clone().cut(Failure::HISTORY_BYTES_MAX)).of(task.id);
+    if let Some(events) = no_verdict::pass_on(state, task, diverged.clone()) {
+        return events;
+    }
     let run = task.id.step().and_then(|(run, _)| state.runs.get(&run)).filter(|run| {
         !task.is_stopping()
             && (run.may_pause() || run.status == RunStatus::Paused)
@@ -71,8 +75,23 @@ pub(super) fn diverge(state: &State, task: &Task, failure: &Failure) -> Vec<Even
     });
     let Some(run) = run else { return task::fail(state, task, FailureReport::permanent(failure.clone())) };
     let mut events = lost_work::pause_with_ancestors(state, [run].into_iter());
-    events.push(JournalChange::Diverged(failure.clone().cut(Failure::HISTORY_BYTES_MAX)).of(task.id));
+    events.push(diverged);
     events
+}
+
+/// Fails a retried `foreach` that cannot tell which of its new items has already had effects.
+pub(super) fn check_items(step: &Step, items: &[Item]) -> Result<(), Failure> {
+    let lost = step.continued.iter().find(|(index, was)| {
+        was.given.key.is_none()
+            && items.get(*index as usize) != Some(&was.given)
+            && was.journals().iter().any(|journal| journal.has_effects || journal.calls.is_some())
+    });
+    let Some((index, _)) = lost else { return Ok(()) };
+    let message = format!(
+        "the function of item {index} has begun work with effects, but the list has changed since: restore the list and \
+         retry, or begin again with `orc runs rerun`. With a `key`, items are found in a changed list"
+    );
+    Err(Failure::new("JOURNAL_LOST", message))
 }
 
 /// Cancels a running step that has a task. With `cancelGrace`, a function first gets that time to clean up.

@@ -1,13 +1,13 @@
 //! Decides one write of a worker. An entry that cannot be accepted is stored as a failure, so that the others are kept.
 
-use alloc::{boxed::Box, collections::BTreeSet, format, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeSet, format, vec, vec::Vec};
 
 use super::{cancel_call, withdraw_question};
 use crate::{
     Awaited, Calls, CreateRun, EntryKind, EntryName, EntryState, Event, Failure, JournalChange, JournalEntry,
-    Json, NewEntry, OpenQuestion, Parent, QuestionChange, Questions, Rejection, Role, State, Stopping,
-    TaskJournal, Text, Timestamp, Token, WriteJournal,
-    decide::{Decided, begin::StepContext, child, task},
+    Json, NewEntry, OpenQuestion, Parent, QuestionChange, Questions, Rejection, Role, RunStatus, State,
+    Stopping, Task, TaskJournal, Text, Timestamp, Token, WriteJournal,
+    decide::{Decided, begin::StepContext, child, lost_work, task},
 };
 
 pub(super) fn decide(state: &State, request: &WriteJournal) -> Decided {
@@ -24,6 +24,18 @@ pub(super) fn decide(state: &State, request: &WriteJournal) -> Decided {
         return Err(Rejection::Invalid(message.into()));
     }
     let step = id.step().and_then(|(run, place)| Some(StepContext::new(state, state.runs.get(&run)?, place)));
+    // A function that had no entry in a backup shows only now that the lost cluster may have had its effects.
+    let has_effects = request.entries.iter().any(|(_, entry)| *entry == NewEntry::Known(EntryState::Started));
+    if let Some(StepContext { run, .. }) = step.filter(|_| has_effects)
+        && lost_work::of(state, run).is_some()
+        && (run.may_pause() || run.status == RunStatus::Paused)
+    {
+        if state.tasks.get(&id).is_some_and(Task::is_stopping) {
+            return Err(Rejection::StaleAttempt { task: id, token: request.token });
+        }
+        let paused = lost_work::pause_with_ancestors(state, [run].into_iter());
+        return Ok([paused, vec![JournalChange::HeldBack.of(id)]].concat());
+    }
     let is_dropped = |number: &u32| restarts || request.dropped.binary_search(number).is_ok();
     let dropped = Vec::from_iter(journal.open_waits().filter(|wait| is_dropped(&wait.number)));
     let mut writer = Writer::new(state, step, journal);

@@ -70,8 +70,17 @@ pub(crate) type Place = u64;
 
 /// Tasks with the same demands, priority and source are in the same queue. The last flag separates the tasks with
 /// rate limits or a fairness key, whose order is kept in [`lanes`].
-type Queue =
-    (ActionName, Labels, Priority, Option<crate::WorkflowName>, Option<Arc<crate::Share>>, bool, bool, bool);
+type Queue = (
+    ActionName,
+    Labels,
+    Priority,
+    Option<crate::WorkflowName>,
+    Option<Arc<crate::Share>>,
+    bool,
+    bool,
+    Box<[crate::SessionId]>,
+    bool,
+);
 
 fn queue_of(task: &Task) -> Queue {
     (
@@ -82,6 +91,7 @@ fn queue_of(task: &Task) -> Queue {
         task.share.clone(),
         task.is_reserved,
         task.is_suspect(),
+        task.source().refusers.into(),
         task.is_paced(),
     )
 }

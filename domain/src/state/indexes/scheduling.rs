@@ -79,7 +79,7 @@ pub(crate) struct ReadyQueue<'a> {
 
 impl<'a> ReadyQueue<'a> {
     fn new(
-        (action, labels, priority, workflow, share, is_reserved, is_suspect, _): &'a Queue,
+        (action, labels, priority, workflow, share, is_reserved, is_suspect, refusers, _): &'a Queue,
         head: Head,
     ) -> Self {
         ReadyQueue {
@@ -90,6 +90,7 @@ impl<'a> ReadyQueue<'a> {
                 share: share.as_deref(),
                 is_reserved: *is_reserved,
                 is_suspect: *is_suspect,
+                refusers,
             },
             priority: *priority,
             head,

@@ -4,6 +4,7 @@ use alloc::{collections::BTreeSet, format, string::String, vec::Vec};
 use core::ops::Bound;
 
 use crate::{
+    HandlerWait,
     model::{
         ids::{RunId, StepIx, TaskId, Text},
         run::{Run, RunStatus},
@@ -78,8 +79,9 @@ impl StuckSearch {
 
     /// Builds the next [`Command::ReportStuck`](crate::Command::ReportStuck) report, or returns `None` if the
     /// findings are unchanged.
-    pub fn new_report(self, state: &State) -> Option<BTreeSet<Text>> {
-        let found: BTreeSet<Text> = self.found.into_iter().take(STUCK_MAX).map(Text::from).collect();
+    pub fn new_report(self, state: &State, waits: &[HandlerWait]) -> Option<BTreeSet<Text>> {
+        let all = state.held_by_waiting_handlers(waits).into_iter().chain(self.found);
+        let found: BTreeSet<Text> = all.take(STUCK_MAX).map(Text::from).collect();
         (found != *state.meta.stuck).then_some(found)
     }
 }

@@ -271,6 +271,7 @@ pub(super) fn foreach() -> ForEachItems {
             given: Item { value: Json::from("1"), key: Some("one".into()) },
             run: Some(id(1)),
             outcome,
+            carried: Vec::new(),
         }],
     }
 }

@@ -359,7 +359,7 @@ pub mod tests {
 
     #[test]
     fn an_item_that_never_began_is_skipped_once_its_step_has_ended() {
-        let item = ForEachItem { given: Item::new("1"), run: None, outcome: None };
+        let item = ForEachItem::new(Item::new("1"));
         assert_eq!(family::item(0, &item, false).status, orc_api::StepStatus::Pending);
         assert_eq!(family::item(0, &item, true).status, orc_api::StepStatus::Skipped);
     }

@@ -148,6 +148,9 @@ impl WaitContext {
             Some(workspace) => format!("the worker with its workspace `{}` is busy", workspace.key.name),
             None => format!("every component that offers `{action}` is busy"),
         };
+        if !task.source().refusers.is_empty() {
+            detail += ", or has code that does not fit the task";
+        }
         if task.is_suspect() {
             detail += "; it has lost two workers, so it runs beside no other task that has";
         }

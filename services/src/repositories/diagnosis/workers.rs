@@ -151,10 +151,9 @@ fn offers(worker: &Component, demand: &Demand, share: &Share) -> bool {
         && worker.slots > 0
         && worker.capabilities.contains(&demand.action)
         && worker.serves(TaskSource {
-            is_suspect: false,
-            workflow: None,
             share: Some(share),
             is_reserved: demand.token.is_some(),
+            ..TaskSource::default()
         })
         && demand.token.as_ref().is_none_or(|token| worker.owner() == Some(token))
         && !worker.labels.contains_key(UNFIT_LABEL)

@@ -48,7 +48,8 @@ async fn call_functions(harness: Rc<Harness>, mut rng: Rng) -> Result<usize> {
         let seed = rng.u64(..1 << 48);
         let stages = program::stages(seed);
         let Some(run) = call_function(&harness, seed, &stages, &mut rng).await? else { continue };
-        let expected = program::undisturbed_result(&stages);
+        let result = program::undisturbed_result(&stages);
+        let expected = if is_item(seed) { json!([result]) } else { json!(result) };
         ensure!(
             run["status"] == "completed" && run["steps"][0]["output"] == expected,
             "law 15: the function {stages:?} must return {expected}: {run:#}"
@@ -68,7 +69,7 @@ async fn call_function(
     let post = |path, key: &str, body| {
         ApiRequest::new(Method::POST, path).header("idempotency-key", format!("{seed}-{key}")).json(body)
     };
-    let start = post("/runs", "start", json!({"definition": definition(), "inputs": {"seed": seed}}));
+    let start = post("/runs", "start", json!({"definition": definition(seed), "inputs": {"seed": seed}}));
     let started = harness.require(start, rng).await?.body;
     let id = started["runId"].as_str().unwrap_or_default();
     let (signals, retry) = (format!("/runs/{id}/signals/next"), format!("/runs/{id}/retry"));
@@ -78,10 +79,8 @@ async fn call_function(
     }
     let ended = await_end(harness, id, rng).await?;
     let Some(failed) = ended.as_ref().filter(|_| stages.contains(&Stage::Failure)) else { return Ok(ended) };
-    ensure!(
-        failed["error"]["code"] == execution::PLANNED_FAILURE,
-        "law 15: {stages:?} must fail: {failed:#}"
-    );
+    let code = if is_item(seed) { "ITEM_FAILED" } else { execution::PLANNED_FAILURE };
+    ensure!(failed["error"]["code"] == code, "law 15: {stages:?} must fail: {failed:#}");
     let retried = harness.call(post(&retry, "retry", json!({})), rng).await?;
     if retried.status == StatusCode::NOT_FOUND {
         return Ok(None);
@@ -90,14 +89,22 @@ async fn call_function(
     await_end(harness, retried.body["runId"].as_str().unwrap_or_default(), rng).await
 }
 
-fn definition() -> Value {
+/// Whether the function is the item of a `foreach`, whose journal a retry must find too.
+fn is_item(seed: u64) -> bool {
+    seed.is_multiple_of(3)
+}
+
+fn definition(seed: u64) -> Value {
+    let function = json!({
+        "id": "main", "action": "function", "with": "${{ inputs }}",
+        "calls": {"add": {"action": "add", "with": {"to": "${{ call.value }}"}}},
+    });
+    let mut item = function.clone();
+    item["foreach"] = json!({"items": "[1]"});
     json!({
         "name": "function",
         "defaults": {"timeout": "3s", "retry": {"limit": 200, "delay": "200ms", "backoff": 1, "maxLost": 50}},
-        "steps": [{
-            "id": "main", "action": "function", "with": "${{ inputs }}",
-            "calls": {"add": {"action": "add", "with": {"to": "${{ call.value }}"}}},
-        }],
+        "steps": [if is_item(seed) { item } else { function }],
     })
 }
 

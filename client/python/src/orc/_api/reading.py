@@ -11,6 +11,7 @@ from .._core.connection import Connection, decode
 from .._core.feed import Feed
 from .._core.modes import Items
 from .._core.nodes import PAUSE_MIN, logger
+from .._core.wait_reports import reported_wait
 from .._errors import EventsCompactedError, OrcError, UsageError
 from .._values import Duration, seconds
 from ..views import Event, LogLine, RunView, TaskView, View
@@ -47,15 +48,16 @@ async def wait_for_end(
 ) -> Ending:
     """Polls the run or task at `path` until it has ended."""
     deadline = math.inf if timeout is None else time.monotonic() + seconds(timeout)
-    while True:
-        current = view.parse(await connection.waits.next(id, path, max(deadline - time.monotonic(), 0)))
-        if current.ended:
-            return current
-        if time.monotonic() >= deadline:
-            detail = f"{current.id} is still {current.status} at the end of the timeout"
-            raise OrcError("DEADLINE_EXCEEDED", detail, hint="wait again, or cancel it", retryable=True)
-        # A node that shuts down answers at once.
-        await connection.driver.sleep(PAUSE_MIN)
+    with reported_wait(id):
+        while True:
+            current = view.parse(await connection.waits.next(id, path, max(deadline - time.monotonic(), 0)))
+            if current.ended:
+                return current
+            if time.monotonic() >= deadline:
+                detail = f"{current.id} is still {current.status} at the end of the timeout"
+                raise OrcError("DEADLINE_EXCEEDED", detail, hint="wait again, or cancel it", retryable=True)
+            # A node that shuts down answers at once.
+            await connection.driver.sleep(PAUSE_MIN)
 
 
 async def follow_events(

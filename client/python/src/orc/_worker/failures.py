@@ -23,7 +23,8 @@ class TaskError(Exception):
         retry_after: The pause before the next attempt or delivery, in place of the usual one.
         output: The output of the step, if this was its last attempt.
         wait: With `time`, the task continues after a pause, and the attempt does not count.
-        unfit: This worker could not do the work, and the attempt does not count. It says how far the work got.
+        unfit: This worker could not do the work, and the attempt does not count. It says how far the work got,
+            or with `code` that the task is for a worker with other code.
     """
 
     # A subclass may have its own attributes `wait` and `unfit`.
@@ -38,14 +39,14 @@ class TaskError(Exception):
         retry_after: Duration | None = None,
         output: Any = None,
         wait: Literal["time"] | None = None,
-        unfit: Literal["beforeStart", "halfway"] | None = None,
+        unfit: Literal["beforeStart", "halfway", "code"] | None = None,
     ) -> None:
         if not (isinstance(code, str) and re.fullmatch(r"[!-~]{1,128}", code)):
             raise UsageError(f"{code!r} is not an error code: use one word, such as NO_ROWS, and then the message")
         if wait not in (None, "time"):
             raise UsageError(f"`wait` must be time, not {wait!r}")
-        if unfit not in (None, "beforeStart", "halfway"):
-            raise UsageError(f"`unfit` must be beforeStart or halfway, not {unfit!r}")
+        if unfit not in (None, "beforeStart", "halfway", "code"):
+            raise UsageError(f"`unfit` must be beforeStart, halfway or code, not {unfit!r}")
         super().__init__(code, message)
         self._no_verdict = (wait, unfit)
         self.code = code
@@ -56,6 +57,10 @@ class TaskError(Exception):
 
     def __str__(self) -> str:
         return f"{self.code}: {self.message}"
+
+
+class PayloadError(TaskError):
+    """The payload does not fit the handler's type, so the handler has not begun."""
 
 
 class _WithoutException(type):

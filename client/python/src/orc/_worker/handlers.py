@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from .._errors import UsageError
 from .._values import Duration, encode_json, milliseconds, present
 from .context import Context
-from .failures import TaskError
+from .failures import PayloadError
 from .payloads import converter
 from .signatures import advice, evaluate, given_parameters, is_async, is_method, wants_flow
 
@@ -146,7 +146,7 @@ class Handler(Generic[P, R]):
         try:
             converted = self._convert(payload)
         except (ValueError, TypeError, RecursionError) as error:
-            raise TaskError("INVALID_PAYLOAD", str(error), retryable=False) from error
+            raise PayloadError("INVALID_PAYLOAD", str(error), retryable=False) from error
         function: Callable[..., Any] = self._function
         return function(converted, context) if self._takes_context else function(converted)
 

@@ -8,6 +8,7 @@ import traceback
 from typing import Any, Union
 
 from .._core.nodes import logger
+from .._core.wait_reports import WaitReporter, current_reporter
 from .._errors import UsageError
 from .._functions.execution import execute
 from .._values import Encoder, json_bytes
@@ -15,7 +16,7 @@ from .blocking import Turns
 from .capture import captured
 from .channel import Channel
 from .context import Context
-from .failures import ParkedError, TaskError, crashed, find_task_error
+from .failures import ParkedError, PayloadError, TaskError, crashed, find_task_error
 from .handlers import Handler
 from .journals import ClusterHost
 from .threads import Threads
@@ -69,6 +70,7 @@ class Runner:
 
     async def _await(self, handler: Handler[..., Any], payload: Any, context: Context | None) -> Outcome:
         await self._turns.take()
+        self._report_waits(context)
         try:
             with captured(context if self._captures_output else None):
                 if context and handler._takes_flow:
@@ -83,6 +85,7 @@ class Runner:
             _record_end(context)
 
     def _call(self, handler: Handler[..., Any], payload: Any, context: Context | None) -> Outcome:
+        self._report_waits(context)
         try:
             with captured(context if self._captures_output else None):
                 return self.encode(handler.apply(payload, context))
@@ -90,6 +93,10 @@ class Runner:
             return _failure(handler, context, error)
         finally:
             _record_end(context)
+
+    def _report_waits(self, context: Context | None) -> None:
+        post = self._channel.post
+        current_reporter.set(WaitReporter(self._loop, post, context.task_id, context.token) if context else None)
 
 
 def interrupt(running: asyncio.Future[Outcome]) -> None:
@@ -123,6 +130,9 @@ def _failure(handler: Handler[..., Any], context: Context | None, error: BaseExc
     found = find_task_error(error)
     if isinstance(found, ParkedError):
         return found
+    if isinstance(error, PayloadError):
+        # The other workers may have newer code.
+        error._no_verdict = (None, "code")
     if not isinstance(error, TaskError):
         logger.error("the handler of %s raised an exception", handler.name, exc_info=error)
     elif (error.__cause__ if error.__suppress_context__ else error.__context__) is None:

@@ -25,7 +25,7 @@ read         wp  GET        runs?workflow=:workflow
 read         wtp GET        runs/:run runs/:run/wait?timeout=1 runs/:run/children runs/:run/graph
 read         wtp GET        runs/:run/explain runs/:run/events runs/:run/logs runs/:run/logs/stream
 read         wtp GET        runs/:run/steps runs/:run/steps/:step runs/:run/steps/:step/items runs/:run/artifacts
-read         wtp GET        runs/:run/definition events?run=:run events/stream?run=:run
+read         wtp GET        runs/:run/definition tasks/:task/journal events?run=:run events/stream?run=:run
 read         wtp GET        artifacts/:artifact artifacts/:artifact/content
 read         wp  GET        workflows/:workflow workflows/:workflow/graph workflows/:workflow/versions
 read         wp  GET        workflows/:workflow/versions/:number workflows/:workflow/versions/:number/diff/:number
@@ -40,8 +40,8 @@ read         -   GET        messages/:none messages/dead events events/:number e
 read         -   GET        state/export state/snapshots state/snapshots/:snapshot
 read         -   GET        state/snapshots/:snapshot/keys state/snapshots/:snapshot/diff
 read         -   GET        cluster cluster/nodes cluster/nodes/:node cluster/config status activity
-read         -   GET        cluster/artifacts
-read         -   GET        actions/limits caches secrets workspaces budgets tasks/:task/spending tasks/:task/journal
+read         -   GET        cluster/artifacts cluster/time
+read         -   GET        actions/limits caches secrets workspaces budgets tasks/:task/spending
 read         -   GET        hooks hooks/:workflow/:none/deliveries repos repos/:none repos/:none/deliveries
 read         -   GET        repos/:none/environments repos/:none/files repos/:none/verdicts agent-work agent-work/figures
 read         -   POST       workflows/validate
@@ -64,7 +64,7 @@ write        -   POST       repos/:none/runs
 write        -   PATCH      tasks/:task
 write        -   POST       components/broadcast components/:component/messages
 approve      w   POST       approvals/:approval/approve approvals/:approval/reject
-own          -   POST       tasks/:task/questions tasks/:task/journal
+own          -   POST       tasks/:task/questions tasks/:task/journal tasks/:task/awaits
 work         -   GET        components/:component/connect
 own          -   PUT        components/:component
 own          -   POST       components/:component/poll components/:component/heartbeat
@@ -85,7 +85,7 @@ operate      -   POST       repos repos/:none/repair repos/:none/check
 operate      -   PATCH      repos/:none
 operate      -   DELETE     repos/:none
 operate      -   PUT,DELETE repos/:none/environments/:none
-operate      -   PUT        cluster/config
+operate      -   PUT        cluster/config cluster/time
 operate      -   GET        cluster/backup
 operate      -   POST       cluster/nodes cluster/nodes/:node/promote cluster/transfer-leadership
 operate      -   POST       cluster/snapshot cluster/upgrade
@@ -160,6 +160,8 @@ impl Route {
             | "tasks/:task/repository"
             | "tasks/:task/journal"
             | "tasks/:task/heartbeat" => r#"{"token": :fence}"#,
+            "tasks/:task/awaits" => r#"{"token": :fence, "id": ":run"}"#,
+            "cluster/time" => r#"{"time": "2020-01-01T00:00:00Z"}"#,
             "tasks/:task/questions" => r#"{"token": :fence, "question": {"prompt": "Which?"}}"#,
             "tasks/:task/spending" => r#"{"token": :fence, "costUsd": 0.5}"#,
             "tasks/:task/fail" => r#"{"token": :fence, "error": {"code": "X", "message": "x"}}"#,
