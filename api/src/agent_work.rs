@@ -24,6 +24,7 @@ pub struct AgentWorkQuery {
     pub needs_person: bool,
     /// The maximum number of items.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(range(min = 1, max = 500)))]
     pub limit: Option<u32>,
     /// The `nextCursor` of the previous page.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -53,6 +53,7 @@ INVALID_BODIES = [
     ("only a manual step can be started", "POST /runs/{id}/steps/.+", "cannot be started"),
     ("data must fit the form", "POST /approvals/{id}/(approve|reject)", "does not fit the form"),
     ("a question needs an answer", "POST /approvals/{id}/approve", "needs a text as its answer"),
+    ("an id has its own syntax", "POST /tasks/{id}/awaits", "must name a task or a run$"),
     ("only a step asks", "POST /tasks/{id}/questions", "only the task of a step"),
     ("an entry must fit its kind", "POST /tasks/{id}/journal", "the entry (is no valid|needs a key|has an unknown)|^a write (has at most|needs entries)"),
     ("the latest version stays usable", "POST /workflows/.+/retire", "can be retired"),

@@ -21,6 +21,8 @@ document.forbid_undocumented_values(DOCUMENT)
 
 # Other examples need the versions 1 and 2 of the workflow, and all three nodes.
 LAST = ["deleteWorkflow", "removeNode"]
+# Only a node of `orc dev` accepts these. `node/tests/gateway/skipped_time.rs` tests them there.
+ONLY_FOR_DEV = ["advanceClusterTime"]
 OPERATIONS = sorted(document.operations(DOCUMENT), key=lambda operation: operation.id in LAST)
 
 
@@ -43,6 +45,9 @@ def test_the_example_succeeds_with_the_documented_response(
 ) -> None:
     status, media_type, body = run_example(operation, cluster, prepared.prepare(operation), tmp_path)
 
+    if operation.id in ONLY_FOR_DEV:
+        assert (status, json.loads(body)["code"]) == ("409", "INVALID_TRANSITION")
+        return
     assert int(status) < 400, body
     assert status in operation.definition["responses"]
     content = operation.definition["responses"][status].get("content", {})

@@ -97,8 +97,8 @@ pub enum ClusterCommand {
     #[command(after_help = "Example:\n  orc cluster snapshot --addr http://127.0.0.1:7421")]
     Snapshot,
     /// Skips time in `orc dev --ephemeral`, to test a workflow with long waits
-    #[command(after_help = "Example:\n  orc cluster advance-time 30d")]
-    AdvanceTime {
+    #[command(after_help = "Example:\n  orc cluster skip-time 30d")]
+    SkipTime {
         /// How far the time moves
         #[arg(value_parser = values::duration)]
         duration: Duration,
@@ -220,7 +220,7 @@ async fn execute(
                 format!("A snapshot at log index {}", made.snapshot)
             })
         }
-        ClusterCommand::AdvanceTime { duration } => {
+        ClusterCommand::SkipTime { duration } => {
             let progress = |reached: &ClusterTime| {
                 note(&format!(
                     "at {}: waiting for {}",

@@ -96,7 +96,7 @@ impl Cluster {
         loop {
             if is_write {
                 self.ctx.restart_clock();
-                self.ctx.heartbeat();
+                self.ctx.heartbeat_if_required();
             }
             match client.call(call.clone()).await {
                 Ok(answer) => return Ok(answer),

@@ -354,6 +354,13 @@ impl TaskCtx {
         heartbeats.try_send(AttemptRef { task_id: self.order.task_id.clone(), token: self.order.token }).ok();
     }
 
+    /// Saves a message for each recorded step of a task without a `heartbeatTimeout`.
+    pub(crate) fn heartbeat_if_required(&self) {
+        if self.order.heartbeat_timeout.is_some() {
+            self.heartbeat();
+        }
+    }
+
     /// Runs `work` and sends heartbeats until the work ends. Use this method for work that cannot report its
     /// own progress.
     pub async fn alive_while<T>(&self, work: impl Future<Output = T>) -> T {

@@ -84,11 +84,11 @@ impl<'a> StepContext<'a> {
 
     /// Requests the evaluation of the step's expressions, or begins the step if there is nothing to evaluate.
     pub(super) fn begin(self) -> Vec<Event> {
-        let step = self.step();
+        let (step, inputs) = (self.step(), self.passed_inputs());
         let evaluates = match &step.kind {
             StepKind::Task { templated, .. }
             | StepKind::Approval { templated, .. }
-            | StepKind::Message { templated, .. } => *templated,
+            | StepKind::Message { templated, .. } => *templated && inputs.is_none(),
             // An `emit` step normally ends immediately. Inside a `foreach`, the step always waits for the
             // leader to evaluate it. This spreads the items over several log entries.
             StepKind::Emit { templated, .. } => *templated || self.is_repeated(),
@@ -107,7 +107,7 @@ impl<'a> StepContext<'a> {
             | StepKind::Event { .. } => false,
         };
         // A step can fail without a start only after an evaluation.
-        let is_refused = || super::trust::check_step(self, &StepInput::Config(None)).is_err();
+        let is_refused = || super::trust::check_step(self, &StepInput::Config(inputs)).is_err();
         if evaluates
             || is_refused()
             || step.only_if.is_some()
@@ -116,7 +116,16 @@ impl<'a> StepContext<'a> {
         {
             return vec![self.await_evaluation()];
         }
-        self.proceed(&StepInput::Config(None)).expect("a step without expressions can always proceed")
+        self.proceed(&StepInput::Config(inputs)).expect("a step without expressions can always proceed")
+    }
+
+    /// The payload of a task that gets exactly the inputs of its workflow, as each function does. Its evaluation would
+    /// only cost a further log entry.
+    fn passed_inputs(self) -> Option<&'a Json> {
+        let StepKind::Task { config, templated: true, .. } = &self.step().kind else { return None };
+        let (run, is_passed) = (self.run, config.as_str() == r#""${{ inputs }}""#);
+        let is_own = run.block == 0 && run.inputs.as_str().starts_with('{');
+        (is_passed && is_own && self.state.rules() >= Rules::V7).then_some(&run.inputs)
     }
 
     pub(super) fn await_evaluation(self) -> Event {

@@ -209,6 +209,12 @@ pub(super) fn finish(rng: &mut Rng, replicas: &mut Replicas) {
         if replicas.stable.runs.is_empty() && replicas.stable.tasks.is_empty() {
             return;
         }
+        // A restored run pauses only when it reaches work that it may repeat.
+        let is_asking = |run: &&Run| run.status == RunStatus::Paused && run.lost_work.is_some();
+        let asking = replicas.stable.runs.iter().map(|(_, run)| run).find(is_asking).map(|run| run.id);
+        if let Some(run) = asking {
+            replicas.apply(Command::ResumeRun { run }.into());
+        }
         let result = random_effect_result(rng, &replicas.stable).filter(|_| round % 8 < 6);
         let command = result.unwrap_or_else(|| {
             let runs: Vec<RunId> = replicas.stable.runs.iter().map(|(id, _)| *id).collect();

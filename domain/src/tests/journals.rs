@@ -439,3 +439,15 @@ fn a_continued_item_is_found_by_its_key_and_a_missing_one_releases_its_journal()
         |task| cluster.state.journal_users.get(task).is_some_and(|users| users.0.contains(&run_id(2)));
     assert_eq!([is_used(&tasks[0]), is_used(&tasks[1])], [false, true]);
 }
+
+#[test]
+fn a_function_gets_its_inputs_without_an_evaluation() {
+    let config = Json::from(r#""${{ inputs }}""#);
+    let main = step("main", &[], StepKind::Task { action: "a".into(), config, templated: true });
+    for (rules, payload) in [(Rules::V6, None), (Rules::V7, Some(r#"{"n":1}"#))] {
+        let (mut cluster, body) = (Cluster::under(rules), definition(1, vec![main.clone()]));
+        let create = CreateRun { inputs: r#"{"n":1}"#.into(), ..CreateRun::new(run_id(1), body.id) };
+        cluster.ok(Command::CreateRun(Box::new(CreateRun { body: Some(body), ..create })));
+        assert_eq!(cluster.state.tasks.get(&step_task(1, 0)).map(|task| task.payload.as_str()), payload);
+    }
+}
