@@ -145,12 +145,15 @@ pub struct Ticket {
     pub notice: Option<(u64, Text)>,
     /// The stage that the tracker shows, and with how many pull requests.
     pub shown: Option<(WorkStage, usize)>,
+    /// The sender of the last `label` that has ended. The work keeps its owner when the issue is closed.
+    pub former_sender: Option<Text>,
 }
 
 layout! {
     Ticket;
     fixed: title url is_closed digest digest_at changed_at [unconfirmed_since] priority label vouch request hold stop
         blockers waived heard advice approval obeyed notice shown;
+    4 since V7: former_sender;
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

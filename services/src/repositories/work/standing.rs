@@ -201,5 +201,6 @@ pub(in crate::repositories) fn obstacle(item: &WorkItem, ticket: &Ticket) -> Opt
 /// The account that has last asked for the work, and so is the first to ask about it.
 pub(in crate::repositories) fn owner(item: &WorkItem) -> Option<&str> {
     let approver = item.link.as_ref().map(|link| link.approval.as_ref().map(|approval| &*approval.author));
-    approver.unwrap_or_else(|| item.ticket.label.as_ref().map(|label| &*label.sender))
+    let sender = item.ticket.label.as_ref().map(|label| &*label.sender);
+    approver.unwrap_or_else(|| sender.or(item.ticket.former_sender.as_deref()))
 }

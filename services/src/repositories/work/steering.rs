@@ -70,7 +70,8 @@ impl<'a> Steering<'a> {
     pub(in crate::repositories) fn observe(&mut self, issue: Option<&Issue>) {
         self.ticket.is_closed = issue.is_none_or(|issue| !issue.open);
         if self.ticket.is_closed {
-            (self.ticket.label, self.ticket.request) = (None, None);
+            self.end_label_if(|_| true);
+            self.ticket.request = None;
         }
         let Some(issue) = issue else { return };
         let (ticket, digest, changed_at) =
@@ -88,8 +89,7 @@ impl<'a> Steering<'a> {
             (ticket.digest, ticket.digest_at) = (digest, changed_at);
         }
         ticket.changed_at = changed_at;
-        if let Some(label) =
-            ticket.label.take_if(|label| !issue.labels.iter().any(|name| **name == *label.name))
+        if let Some(label) = self.end_label_if(|label| !issue.labels.iter().any(|name| **name == *label.name))
         {
             self.stop(format!("its label `{}` was removed", label.name));
         }
@@ -100,6 +100,12 @@ impl<'a> Steering<'a> {
             let (thread, id) = (Thread::Issue(issue.number), run.0.as_u64_pair().1);
             self.replies.push(Reply { thread, id, text: Some(text), to: String::new() });
         }
+    }
+
+    fn end_label_if(&mut self, has_ended: impl FnOnce(&mut TicketLabel) -> bool) -> Option<TicketLabel> {
+        let label = self.ticket.label.take_if(has_ended)?;
+        self.ticket.former_sender = Some(label.sender.clone());
+        Some(label)
     }
 
     /// A label that returns replaces the run of the earlier one. That of a plan restarts no stopped task.
@@ -324,8 +330,19 @@ mod tests {
 
     use super::*;
 
-    /// Applies the events of a script to one issue, each with a read of its own, and returns what follows from the last.
+    #[test]
+    fn work_keeps_its_owner_without_its_label() {
+        for script in ["ann labels, runs, closed", "ann labels, runs, label removed, closed"] {
+            assert_eq!(super::super::standing::owner(&play(script).0), Some("ann"), "{script}");
+        }
+    }
+
     fn after(script: &str) -> String {
+        play(script).1
+    }
+
+    /// Applies the events of a script to one issue, each with a read of its own. The text says what follows from the last.
+    fn play(script: &str) -> (WorkItem, String) {
         let subject = WorkSubject::Issue(IssueId { team: None, number: 7 });
         let key = WorkKey { repo: "shop".into(), subject, file: "issue.yaml".into() };
         let mut item = WorkItem::new(key.clone(), Timestamp(0));
@@ -364,7 +381,7 @@ mod tests {
             );
             item.ticket = ticket;
         }
-        result
+        (item, result)
     }
 
     fn prepare(item: &mut WorkItem, issue: &mut Issue, id: u64, event: &str) {
