@@ -219,3 +219,24 @@ fn a_job_does_not_start_again_once_a_function_in_it_has_recorded_a_step() {
     cluster.pass(60 * SECOND);
     assert_eq!((code(&cluster, 1), cluster.run(1).steps[0].attempts), (WORKSPACE_LOST, 1));
 }
+
+#[test]
+fn a_job_that_starts_again_keeps_the_journals_of_items_that_have_not_begun() {
+    let mut cluster = Cluster::new();
+    hire(&mut cluster, ANN);
+    let steps =
+        vec![script("build", &[]), step("each", &[0], each("orders", 2, false)), script("test", &[0])];
+    let mut orders = Definition::clone(&definition(1, steps));
+    orders.blocks = vec![vec![step("pay", &[], does("a"))]];
+    let carried = vec![(0, Step { journal: Some(Box::default()), ..Step::pending() })];
+    let continued = vec![(0, ForEachItem { carried, ..ForEachItem::new(Item::new("1")) })];
+    let Command::CreateRun(mut create) = create_run(1, &Arc::new(orders)) else { unreachable!() };
+    create.carried = vec![(1, Step { continued: continued.clone(), ..Step::pending() })];
+    cluster.ok(Command::CreateRun(create));
+    hire(&mut cluster, BOB);
+    cluster.complete(step_task(1, 0), "1");
+    assert_eq!(cluster.run(1).steps[1].status, StepStatus::Evaluating);
+    leave(&mut cluster, ANN);
+    let each = &cluster.run(1).steps[1];
+    assert_eq!((each.status, &each.continued), (StepStatus::Pending, &continued));
+}

@@ -53,10 +53,10 @@ fn take_back(state: &mut State, id: RunId, places: &[StepIx], items: &[(RunId, S
     state.change_run(id, |run| {
         for &place in places {
             let mut old = core::mem::replace(&mut run.steps[usize::from(place)], Step::pending());
-            run.steps[usize::from(place)].journal = old.journal.take();
+            let step = &mut run.steps[usize::from(place)];
+            (step.journal, step.continued) = (old.journal.take(), take(&mut old.continued));
             let rounds = old.block_progress().into_iter().flat_map(|block| block.children(place));
             let items = items.iter().filter(|item| (item.0, item.1) == (id, place)).map(|item| item.2);
-            let step = &mut run.steps[usize::from(place)];
             step.abandoned =
                 old.abandoned.iter().copied().chain(rounds.map(|(child, _)| child)).chain(items).collect();
             if old.work.is_none() {
