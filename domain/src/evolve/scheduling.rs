@@ -67,8 +67,9 @@ pub(super) fn after(state: &mut State, event: &Event) {
             }
         }
         Event::ComponentRegistered(info) if info.labels.contains_key(WORKFLOWS_LABEL) => {
-            let unnamed = state.tasks.iter().filter(|(_, task)| task.workflow.is_none());
-            let ids: alloc::vec::Vec<TaskId> = unnamed.map(|(id, _)| *id).collect();
+            let unnamed =
+                state.tasks.share_from(core::ops::Bound::Unbounded).filter(|task| task.workflow.is_none());
+            let ids: alloc::vec::Vec<TaskId> = unnamed.map(|task| task.id).collect();
             for id in ids {
                 name_workflow(state, id);
             }

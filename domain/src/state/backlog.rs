@@ -129,7 +129,7 @@ impl State {
     pub fn demand(&self) -> BTreeMap<(ActionName, Labels), Demand> {
         let mut demand: BTreeMap<(&ActionName, Cow<'_, Labels>), Demand> = BTreeMap::new();
         let mut workspaces = BTreeSet::new();
-        for (_, task) in self.tasks.iter() {
+        for task in self.tasks.all_whole() {
             let is_queued = task.wake_up() == Some(WakeUp::Queue) && task.disk().is_none();
             let is_open =
                 (is_queued || task.is_reassignable()) && !self.meta.paused_actions.contains(&task.action);

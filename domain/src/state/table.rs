@@ -8,7 +8,7 @@ use alloc::{
 };
 use core::{
     cell::{OnceCell, RefCell},
-    ops::RangeBounds,
+    ops::{Bound, RangeBounds},
 };
 
 use crate::state::held::{Held, Packer};
@@ -256,6 +256,19 @@ impl<K: Ord + Clone, V: Clone> Table<K, V> {
     /// Live rows in key order, without decoding any.
     pub fn all_held(&self) -> impl Iterator<Item = (&K, &Held<V>)> {
         self.rows.iter().map(|(key, slot)| (key, &slot.row))
+    }
+
+    /// The rows that are not packed. Use it only to find rows in a state that the packer leaves whole.
+    pub fn all_whole(&self) -> impl Iterator<Item = &V> {
+        self.rows.values().filter_map(|slot| match &slot.row {
+            Held::Whole(row) => Some(&**row),
+            Held::Packed(_) => None,
+        })
+    }
+
+    /// Live rows from a key on. No decoded copy stays in the table.
+    pub(crate) fn share_from(&self, from: Bound<K>) -> impl Iterator<Item = Arc<V>> {
+        self.rows.range((from, Bound::Unbounded)).map(|(_, slot)| slot.share())
     }
 
     /// Drops the decoded copies of packed rows that exceed their limit.

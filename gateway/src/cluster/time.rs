@@ -110,6 +110,5 @@ fn task_without_worker(state: &State) -> Option<&Task> {
         let mut connected = state.components.iter().filter(|(_, worker)| worker.live_session().is_some());
         connected.any(|(_, worker)| worker.capabilities.contains(&task.action) && worker.accepts(task))
     };
-    let mut tasks = state.tasks.iter().map(|(_, task)| task);
-    tasks.find(|task| task.status == TaskStatus::Queued && !task.held && !has_worker(task))
+    state.tasks.all_whole().find(|task| task.status == TaskStatus::Queued && !task.held && !has_worker(task))
 }

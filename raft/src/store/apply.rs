@@ -119,6 +119,7 @@ impl Applier {
             Job::TakeChanges(answer) => {
                 let changes = Changes::take(&mut self.state, self.applied_position.clone());
                 self.published.view.runs.pack(&mut self.state.runs, &changes.runs);
+                self.published.view.tasks.pack(&mut self.state.tasks, &changes.tasks);
                 let _ = answer.send(changes);
             }
             Job::Replace(disk, done) => {
@@ -131,6 +132,7 @@ impl Applier {
             }
         }
         self.state.runs.trim_unpacked();
+        self.state.tasks.trim_unpacked();
         Ok(())
     }
 

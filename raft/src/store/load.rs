@@ -87,7 +87,8 @@ impl Pass<'_> {
     fn tables(&mut self, state: &mut State, view: Option<&View>) -> Result<(), ReadError> {
         self.table(keys::DEFINITIONS, &mut state.definitions, view.map(|view| &view.definitions))?;
         self.table(keys::FOREACH_ITEMS, &mut state.foreach_items, view.map(|view| &view.foreach_items))?;
-        state.runs.pack_with(super::packing::pack);
+        state.runs.pack_with(super::packing::pack_run);
+        state.tasks.pack_with(super::packing::pack_task);
         self.table(keys::RUNS, &mut state.runs, view.map(|view| &view.runs))?;
         self.table(keys::TASKS, &mut state.tasks, view.map(|view| &view.tasks))?;
         // Load the components after the tasks. If the coordinator compared a component's new session with

@@ -1,26 +1,28 @@
-//! Keeps waiting runs in memory in their stored encoding, which is several times smaller. See decision 083.
+//! Keeps waiting runs and parked tasks in memory in their stored encoding, which is several times smaller. See decision 083.
 
-use orc_domain::{Facet, Listed, Packed, PackedSummary, Run, RunStatus, Step};
+use std::fmt::Debug;
+
+use orc_domain::{Facet, Listed, Packed, PackedSummary, Run, RunStatus, Step, Task};
+use serde::{Serialize, de::DeserializeOwned};
 
 use super::index::Group;
 use crate::codec;
 
-/// Larger runs stay whole, because each reader decodes a packed run again.
+/// Larger rows stay whole, because each reader decodes a packed row again.
 const STEPS_MAX: usize = 64;
 const BYTES_MAX: usize = 8 << 10;
 
-pub(super) fn pack(run: &Run) -> Option<Packed<Run>> {
+pub(super) fn pack_run(run: &Run) -> Option<Packed<Run>> {
     // Each delivery of a repository reads all runs that have a commit.
     if run.status != RunStatus::Waiting || run.origin.git.is_some() || is_large(run) {
         return None;
     }
-    let bytes = codec::encode_message(run);
-    debug_assert_eq!(decode(&bytes), *run, "packing loses nothing");
-    (bytes.len() <= BYTES_MAX).then(|| Packed {
-        bytes: bytes.as_slice().into(),
-        decode,
-        summary: summary(run),
-    })
+    pack(run)
+}
+
+/// Scans for queued tasks skip the packed ones.
+pub(super) fn pack_task(task: &Task) -> Option<Packed<Task>> {
+    (task.is_parked() && task.payload.as_str().len() <= BYTES_MAX).then(|| pack(task))?
 }
 
 /// Recognizes most large runs without the cost of encoding them.
@@ -29,16 +31,27 @@ fn is_large(run: &Run) -> bool {
         || run.inputs.as_str().len() + run.steps.iter().map(Step::json_bytes).sum::<usize>() > BYTES_MAX
 }
 
-fn decode(bytes: &[u8]) -> Run {
-    codec::decode_message(bytes).expect("this process has encoded the run")
+fn pack<V: Listed + Serialize + DeserializeOwned + PartialEq + Debug>(row: &V) -> Option<Packed<V>> {
+    let bytes = codec::encode_message(row);
+    debug_assert_eq!(decode::<V>(&bytes), *row, "packing loses nothing");
+    (bytes.len() <= BYTES_MAX).then(|| Packed {
+        bytes: bytes.as_slice().into(),
+        decode,
+        summary: summary(row),
+    })
 }
 
-fn summary(run: &Run) -> PackedSummary {
-    let labels = run.labels.iter().map(|(name, value)| Group::of(&Facet::Label(name.clone(), value.clone())));
+fn decode<V: DeserializeOwned>(bytes: &[u8]) -> V {
+    codec::decode_message(bytes).expect("this process has encoded the row")
+}
+
+fn summary(row: &impl Listed) -> PackedSummary {
+    let labels =
+        row.labels().iter().map(|(name, value)| Group::of(&Facet::Label(name.clone(), value.clone())));
     PackedSummary {
-        is_listed: run.is_listed(),
-        status: run.status_number(),
-        counted_by: Group::of(&run.counted_by()).0,
+        is_listed: row.is_listed(),
+        status: row.status_number(),
+        counted_by: Group::of(&row.counted_by()).0,
         labels: labels.fold(0, |filter, label| filter | bits(label)),
     }
 }

@@ -7,9 +7,10 @@ use openraft::{
     storage::{RaftLogStorage, RaftLogStorageExt, RaftStateMachine},
 };
 use orc_domain::{
-    ClusterConfig, Command, CreateRun, Definition, DefinitionId, Expect, Failure, HeldAttempt, Json, NewTask,
-    NodeId, Outcome, Priority, Proposal, RegisterComponent, RunId, SessionId, StepDef, StepKind, TaskId,
-    Timestamp, Token,
+    AttemptEnd, AttemptResult, ClusterConfig, Command, CreateRun, Definition, DefinitionId, EntryKind,
+    EntryName, Expect, Failure, HeldAttempt, JournalCommand, Json, NewEntry, NewTask, NodeId, Outcome,
+    Priority, Proposal, RegisterComponent, RunId, SessionId, StepDef, StepKind, TaskId, Timestamp, Token,
+    WriteJournal,
 };
 use orc_raft::{
     codec::encode_proposal,
@@ -142,6 +143,20 @@ impl Node {
         }
     }
 
+    /// Starts a run whose task parks until the signal `go`.
+    pub async fn park_function(&mut self, number: u128) -> TaskId {
+        let kind = StepKind::Task { action: "train".into(), config: "{}".into(), templated: false };
+        self.commit(&[register(), connect(number), run_of(number, kind)]).await;
+        let (task, token) = self.running().await[0];
+        let name =
+            EntryName { key: "go#0".into(), kind: EntryKind::Signal, digest: "".into(), begun_after: 0 };
+        let entries = vec![(name, NewEntry::Signal { name: "go".into(), timeout: None })];
+        let write = JournalCommand::Write(WriteJournal { task, token, after: 0, entries, dropped: vec![] });
+        let end = AttemptEnd { task, token, result: AttemptResult::Parked { seen: 1 }, was_in_time: None };
+        self.commit(&[Command::Journal(Box::new(write)), Command::EndAttempt(Box::new(end))]).await;
+        task
+    }
+
     pub async fn running(&self) -> Vec<(TaskId, Token)> {
         let inspection = |state: &orc_domain::State| {
             let running = state.tasks.iter();
@@ -204,8 +219,11 @@ fn task(number: u128) -> NewTask {
 
 /// A run that waits for an hour.
 pub fn create_run(number: u128) -> Command {
+    run_of(number, StepKind::Delay { duration: Duration::from_secs(3_600) })
+}
+
+fn run_of(number: u128, kind: StepKind) -> Command {
     let id = DefinitionId([1; 16]);
-    let kind = StepKind::Delay { duration: Duration::from_secs(3_600) };
     let step = StepDef::new("wait", kind, ClusterConfig::default().step_retry);
     let timeout = Duration::from_secs(7_200);
     let definition = Definition { timeout, ..Definition::new(id, "flow", vec![step]) };

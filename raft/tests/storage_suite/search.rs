@@ -358,3 +358,26 @@ fn index_of(data: &Path) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let all = all.map(|(key, value)| (key.into_vec(), value.into_vec()));
     all.filter(|(key, _)| b"fghFGH".contains(&key[0])).collect()
 }
+
+#[tokio::test]
+async fn a_parked_task_is_packed_and_found_until_it_wakes() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut node = Node::open(folder.path()).await;
+    node.commit(&[Command::RaiseRules { to: Rules::LATEST }]).await;
+    let task = node.park_function(1).await;
+    node.reader.flush().await.unwrap();
+    let look = async |node: &Node| {
+        let is_packed = move |state: &State| matches!(state.tasks.held(&task), Some(Held::Packed(_)));
+        let (found, total) = node.reader.list_tasks(Query::new(9)).await.unwrap();
+        let statuses = Vec::from_iter(found.rows.iter().map(|task| task.status_name()));
+        (node.reader.inspect(is_packed).await.unwrap(), statuses, total)
+    };
+    assert_eq!(look(&node).await, (true, vec!["blocked"], Some(1)));
+
+    drop(node);
+    let mut node = Node::open(folder.path()).await;
+    assert_eq!(look(&node).await, (true, vec!["blocked"], Some(1)));
+    node.commit(&[Command::SignalRun { run: id(1), name: "go".into(), data: "1".into() }]).await;
+    node.reader.flush().await.unwrap();
+    assert_eq!(look(&node).await, (false, vec!["running"], Some(1)));
+}

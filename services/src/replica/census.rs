@@ -140,7 +140,7 @@ fn count(length: usize) -> u32 {
 fn queued(state: &State) -> Queued {
     let mut queued = Queued::new();
     let waits = |task: &Task| task.status == TaskStatus::Queued && !task.is_held();
-    for (_, task) in state.tasks.iter().filter(|(_, task)| waits(task)) {
+    for task in state.tasks.all_whole().filter(|task| waits(task)) {
         *queued.entry((task.action.clone(), task.priority)).or_default() += 1;
     }
     queued

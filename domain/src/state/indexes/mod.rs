@@ -21,7 +21,7 @@ use alloc::{
     sync::Arc,
     vec::Vec,
 };
-use core::time::Duration;
+use core::{ops::Bound, time::Duration};
 
 use crate::state::indexes::admission::Admission;
 pub(crate) use crate::state::indexes::entries::IndexSettings;
@@ -183,13 +183,12 @@ impl Indexes {
         let settings = IndexSettings::of(&state.meta);
         state.scheduler.iter().for_each(|(key, row)| indexes.replace_scheduler_row(key, None, Some(row)));
         state.workspaces.iter().for_each(|(_, workspace)| indexes.set_workspace(workspace, None, true));
-        for (_, run) in state.runs.all_held() {
-            let run = run.clone().into_whole();
+        for run in state.runs.share_from(Bound::Unbounded) {
             indexes.add_run(&run, settings);
             indexes.shares.set_run(&run, &state.definitions, true);
         }
-        for (_, task) in state.tasks.iter() {
-            indexes.add_task(task, None);
+        for task in state.tasks.share_from(Bound::Unbounded) {
+            indexes.add_task(&task, None);
         }
         for (_, component) in state.components.iter() {
             indexes.add_component(component);

@@ -66,11 +66,11 @@ impl StuckSearch {
                     .map_or(Next::Tasks(Bound::Unbounded), |last| Next::Runs(Bound::Excluded(**last)))
             }
             Next::Tasks(from) => {
-                let page: Vec<_> = state.tasks.range((from, Bound::Unbounded)).take(PAGE).collect();
-                for (_, task) in &page {
+                let page: Vec<_> = state.tasks.share_from(from).take(PAGE).collect();
+                for task in &page {
                     check_task(state, task, &mut self.found);
                 }
-                page.get(PAGE - 1).map_or(Next::Done, |(last, _)| Next::Tasks(Bound::Excluded(**last)))
+                page.get(PAGE - 1).map_or(Next::Done, |last| Next::Tasks(Bound::Excluded(last.id)))
             }
             Next::Done => Next::Done,
         };
