@@ -109,7 +109,7 @@ MYPY = $(IN_PYTHON_ENV) MYPYPATH=tools:tests/manual mypy --strict --cache-dir=/d
 lint-python: ## Ruff and mypy on the Python code of tests, tools and examples
 	$(IN_PYTHON_ENV) ruff check --no-cache tests examples/app $(TYPED_SCRIPTS)
 	$(MYPY) tests/manual/*.py tests/stored/*.py examples/app/src
-	$(MYPY) --follow-imports=silent $(TYPED_SCRIPTS) tests/kubernetes/{manifests,pods}.py \
+	$(MYPY) --follow-imports=silent $(TYPED_SCRIPTS) tests/kubernetes/*.py \
 	  tests/install/{connected,first_commit,systems}.py \
 	  $$(ls tests/{breaks,conformance,conformance/drivers,contract,packages}/*.py | grep -v '/test_\|/conftest')
 	$(MYPY) $$(ls tests/interfaces/*.py | grep -v '/test_\|/conftest')

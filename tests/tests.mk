@@ -111,8 +111,11 @@ test-install: ## builds the packages, then installs and uses each on a clean Deb
 install-ci:
 	DPKG_DEB_COMPRESSOR_TYPE=none $(MAKE) --no-print-directory test-install ONLY="$(or $(ONLY),deb image)" REPORTS=$(REPORTS)
 
-test-kubernetes: test-programs ## the manifests against the published schemas, and their pods in namespaces (root)
-	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 10m $(PYTEST) tests/kubernetes
+test-kubernetes: test-programs ## the chart and the pods on a real Kubernetes; ONLY="cluster manifests" names files; root
+	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 60m $(PYTEST) $(or $(ONLY:%=tests/kubernetes/test_%.py),tests/kubernetes)
+
+kubernetes: test-programs ## runs that Kubernetes until Ctrl-C, and prints how to enter it; root
+	$(WITH_ORC) $(IN_PYTHON_ENV) PYTHONPATH=tools python3 tests/kubernetes/by_hand.py
 
 ## Test a release
 

@@ -1,6 +1,6 @@
 """Checks the manifests against the published schemas of Kubernetes, and against each other."""
 
-import kubernetes_validate
+import kubernetes_validate  # type: ignore[import-untyped]
 import pytest
 
 from manifests import MANIFESTS, Manifest, find
