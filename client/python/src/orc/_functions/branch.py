@@ -112,6 +112,7 @@ class Branch:
             self._parent._children.add(self)
         self.execution.move_count += 1
         self.execution.active.add(self)
+        self.execution.unreached.live.add(self.path)
         self._task = self.execution.spawn(self._run(code, on_end))
 
     async def _run(self, code: Callable[[], Awaitable[Any]], on_end: Callable[[Branch], None]) -> None:
@@ -128,7 +129,7 @@ class Branch:
             self.execution.fail(MisuseError(MISUSED, misuse, retryable=False))
             return
         if self.error is not None:
-            self.execution.unreached.forget(self.path, keyed_only=True)
+            self.execution.unreached.excuse_overlaps(self.path)
         self.has_ended = True
         self.execution.move_count += 1
         on_end(self)
@@ -137,6 +138,7 @@ class Branch:
     def stop(self) -> None:
         """Stops the branch, and all that it has begun."""
         self.is_stopped = True
+        self.execution.unreached.live.discard(self.path)
         if self._parent:
             self._parent._children.discard(self)
         if task := self._task:
@@ -162,13 +164,16 @@ class Branch:
         else:
             self._explicit_keys.add(key)
             self.execution.has_explicit_keys = True
-        self.execution.host.on_call(self.path, key, is_counted=is_counted)
+        if not self.execution.is_scouting:
+            self.execution.host.on_call(self.path, key, is_counted=is_counted)
         self._open[key] = is_counted
         self._update_activity()
         try:
             self._call_count += 1
             if self._call_count % CALLS_PER_TURN == 0:
                 await self._give_turn()
+            if not is_counted:
+                await self.execution.host.pace_overlapping_call()
             return await work(key)
         except asyncio.CancelledError:
             # A `TaskGroup` cancels its other calls after a recorded failure, and does so in each execution.
@@ -178,7 +183,7 @@ class Branch:
         except Exception as error:
             self._has_keyed_failure = not is_counted
             if not (is_counted or isinstance(error, StepError)):
-                self.execution.unreached.forget(self.path, keyed_only=True)
+                self.execution.unreached.excuse_overlaps(self.path)
             raise
         finally:
             self.execution.forget(key)
@@ -294,21 +299,24 @@ class Branch:
             await self.raise_if_stopped()
         if is_guarded:
             await self._outlast_doubts()
-        while self.execution.host.is_dry or any(race.is_closing for race in self.races):
+        while self.execution.host.is_dry or self.execution.is_scouting or any(race.is_closing for race in self.races):
             await self._wait_for_entry(key)
 
     async def _outlast_doubts(self) -> None:
         """Returns when no new work is in doubt. Diverges if the branches have gone as far as they can before that."""
-        execution, stray_count, quiet_count = self.execution, 0, 0
+        execution, unreached, stray_count, quiet_count = self.execution, self.execution.unreached, 0, 0
         self._held_count += 1
         try:
-            while doubt := execution.unreached.doubt():
+            while not execution.is_scouting and (doubt := unreached.doubt()):
                 # A branch without an open call awaits something unrecorded, such as a lock of this branch.
-                strays = doubt.overlap == "branch" and any(not each._open for each in execution.active)
+                is_patient = doubt.overlap == "branch" and not unreached.trusts_branches
+                strays = is_patient and any(not each._open for each in execution.active)
                 works = any(len(each._open) > len(each._blocked) + each._held_count for each in execution.active)
                 stray_count = stray_count + 1 if strays else 0
-                quiet_count = 0 if strays or works else quiet_count + 1
-                execution.unreached.trusts_branches |= stray_count > DOUBT_LOOKS_MAX
+                quiet_count = 0 if strays or works or execution.is_writing else quiet_count + 1
+                unreached.trusts_branches |= stray_count > DOUBT_LOOKS_MAX
+                if quiet_count and execution.scout():
+                    return
                 if quiet_count > (DOUBT_LOOKS_MAX if execution.has_explicit_keys else 0):
                     await self._diverge_if(doubt)
                 await asyncio.sleep(DOUBT_INTERVAL)

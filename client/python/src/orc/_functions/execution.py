@@ -7,6 +7,7 @@ its result from the cluster's answer. One writer sends the queue. `Execution.run
     state    condition                          next
     active   a branch has work that is no wait  reads the journal meanwhile, if another branch waits
     idle     all branches wait                  lingers for as long as the host says, and then parks
+    scouting `scout` has lifted the limits      lets the branches replay, and then executes the function again
     ended    `end` has been called              cancels the branches, and returns or raises the ending
 
 Invariants:
@@ -15,6 +16,8 @@ Invariants:
   function's calls.
 - A stopped branch executes and writes nothing. Python cannot discard a coroutine without unwinding it, so the branch
   gets `asyncio.CancelledError`, as does each of its further calls. Catching that changes no outcome.
+- A branch that begins before its turn in a `map` may see other variables. So a scouting execution writes nothing and
+  has no result. Only the claims that it has reached count for the next one.
 - One write is in flight, and the journal is read to its end before the next.
 
 The engine assumes that the function makes the same calls with the same arguments when it gets the same results, and
@@ -34,6 +37,7 @@ from functools import cached_property
 from typing import Any
 
 from .._worker.failures import PARKED, SuspendedError, TaskError, find_task_error, no_verdict
+from . import branch as branches
 from .branch import Branch, DivergedError, Queued
 from .entries import WRITE_BYTES_MAX, WRITE_ENTRIES_MAX, Entry, StepError
 from .flow import Flow
@@ -70,12 +74,18 @@ async def execute(body: Body, payload: Any, host: Host, journal_length: int) -> 
         journal_length, journal.stopping = max(journal_length, page["length"]), page.get("stopping")
         for entry in page["entries"]:
             journal.add(entry)
+    unreached = Unreached(journal)
     while True:
-        ending = await Execution(host, journal).run(body, journal.restart.get("value") if journal.restart else payload)
+        execution = Execution(host, journal, unreached)
+        ending = await execution.run(body, journal.restart.get("value") if journal.restart else payload)
         if ending.error:
             found = find_task_error(ending.error)
             raise RecordedError(found) if isinstance(found, StepError) else ending.error
-        if not ending.restarts:
+        if execution.is_scouting:
+            unreached.begin_again()
+        elif ending.restarts:
+            unreached = Unreached(journal)
+        else:
             return ending.value
 
 
@@ -104,18 +114,22 @@ class Execution:
         waits: The keys of the calls that wait for the cluster.
         move_count: Grows when a branch begins, ends, or pauses in a long replay.
         has_explicit_keys: Whether calls may overlap.
+        limits: For each open fork, a function that begins its branches up to the last with claims, if any.
+        is_scouting: Whether branches have begun before their turn.
         kept_failures: The keys of the failures of an earlier run that the function has read.
     """
 
-    def __init__(self, host: Host, journal: Journal) -> None:
+    def __init__(self, host: Host, journal: Journal, unreached: Unreached) -> None:
         self.host = host
         self.journal = journal
-        self.unreached = Unreached(journal)
+        self.unreached = unreached
         self.loop = asyncio.get_running_loop()
         self.active: set[Branch] = set()
         self.waits: dict[str, Branch] = {}
         self.move_count = 0
         self.has_explicit_keys = False
+        self.limits: dict[str, Callable[[], bool]] = {}
+        self.is_scouting = False
         self.kept_failures: list[str] = []
         self.thread_permits = asyncio.Semaphore(THREADS_MAX)
         self.blocking_steps: set[asyncio.Future[Any]] = set()
@@ -133,6 +147,11 @@ class Execution:
         """The spending of the attempt."""
         return Meter(self)
 
+    @property
+    def is_writing(self) -> bool:
+        """Whether a write is due or in flight."""
+        return self._writer is not None
+
     async def run(self, body: Body, payload: Any) -> Ending:
         """Supervises the function until it has an ending."""
         self.host.on_begin()
@@ -140,7 +159,7 @@ class Execution:
         self._root.start(lambda: body(payload, flow), self._end_with)
         try:
             while self._ending is None:
-                await self._supervise()
+                await (self._supervise_scouting() if self.is_scouting else self._supervise())
         except asyncio.CancelledError:
             # The attempt was interrupted. It keeps its slot while its code runs, like any other handler.
             self.end(Ending())
@@ -154,7 +173,9 @@ class Execution:
         return self._ending
 
     def _end_with(self, root: Branch) -> None:
-        if root.error is not None:
+        if self.is_scouting:
+            self.end(Ending())
+        elif root.error is not None:
             self.fail(self._explain(root.error))
         elif lost := self.unreached.lost_signal(is_final=True):
             self.diverge(lost)
@@ -184,6 +205,8 @@ class Execution:
                 await self._listen(linger, self.host.leaving)
             if not self._changed.done() and self._is_idle():
                 if not self.host.is_dry and (lost := self.unreached.lost_signal(is_final=False)):
+                    if self.scout():
+                        return
                     self.diverge(lost)
                 detail = f"the function gave up its slot to wait for {', '.join(list(self.waits)[:3])}"
                 self.fail(SuspendedError(PARKED, detail, wait="journal", seen=self.journal.read))
@@ -192,8 +215,28 @@ class Execution:
         elif not (await asyncio.wait([self._changed], timeout=READ_DELAY))[0]:
             await self._listen(READ_WAIT, None)
 
+    def scout(self) -> bool:
+        """Must be called before an unreached claim pauses the run. Returns whether later branches may reach it."""
+        earlier = set(self.unreached.live)
+        if not self.unreached.has_scouted and sum(lift() for lift in self.limits.values()):
+            self.unreached.live -= earlier
+            self.is_scouting = True
+            self.notify()
+        return self.is_scouting
+
+    async def _supervise_scouting(self) -> None:
+        for _ in range(branches.DOUBT_LOOKS_MAX):
+            await asyncio.sleep(branches.DOUBT_INTERVAL)
+            await self.settle()
+            if self._ending or not self.unreached.claims or not (self.active or self.has_explicit_keys):
+                break
+        # An early branch may wait for a lock of a held one.
+        for path in self.unreached.live if self.active else ():
+            self.unreached.forget(path)
+        self.end(Ending())
+
     def _is_idle(self) -> bool:
-        return not self.active and self._writer is None
+        return not self.active and not self.is_writing
 
     def _linger(self) -> float:
         waits = [self.journal.latest[key] for key in self.waits if key in self.journal.latest]

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
+from itertools import compress
 from typing import Any
 
 from .branch import Branch, Race
@@ -13,27 +15,36 @@ Code = Callable[[Branch], Awaitable[Any]]
 async def join(parent: Branch, key: str, codes: Sequence[Code], limit: int | None) -> list[Any]:
     """Runs all branches to their end, and at most `limit` at a time."""
     await parent.find(key, "fork")
-    fork = _Fork(parent, key, codes)
-    unreached = parent.execution.unreached
+    execution, fork = parent.execution, _Fork(parent, key, codes)
     # A replay has to reach the branches behind those that wait.
-    first_count = len(codes) if limit is None or parent.execution.host.is_dry else min(limit, len(codes))
-    unstarted, running_count = iter(range(first_count, len(codes))), len(codes)
-    for branch in fork.branches[first_count:]:
-        unreached.set_aside(branch.path)
+    first_count = len(codes) if limit is None or execution.host.is_dry else min(limit, len(codes))
+    unstarted, running_count = deque(range(first_count, len(codes))), len(codes)
 
     def ended(_: Branch) -> None:
         nonlocal running_count
         running_count -= 1
-        if (position := next(unstarted, None)) is not None:
-            unreached.take_up(fork.branches[position].path)
-            fork.start(position, ended)
+        if unstarted:
+            fork.start(unstarted.popleft(), ended)
         elif not running_count:
             fork.resume()
+
+    def lift_limit() -> bool:
+        has_claims = (execution.unreached.has_claims(fork.branches[position].path) for position in unstarted)
+        count = max(compress(range(1, len(codes)), has_claims), default=0) if not parent.is_stopped else 0
+        for _ in range(count):
+            fork.start(unstarted.popleft(), ended)
+        return count > 0
 
     if codes:
         for position in range(first_count):
             fork.start(position, ended)
-        await fork.wait()
+        if execution.is_scouting:
+            lift_limit()
+        execution.limits[key] = lift_limit
+        try:
+            await fork.wait()
+        finally:
+            del execution.limits[key]
     return fork.results(fork.branches)
 
 

@@ -50,8 +50,11 @@ class Host(ABC):
         """Returns the seconds for which a function whose branches all wait stays in memory."""
         return 0
 
+    async def pace_overlapping_call(self) -> None:  # noqa: B027
+        """Returns when a call with an explicit key may go on."""
+
     def on_begin(self) -> None:  # noqa: B027
-        """Notes that the function begins at its first line, also after a restart."""
+        """Notes that the function begins at its first line, also after a restart or scouting."""
 
     def on_call(self, branch: str, key: str, *, is_counted: bool) -> None:  # noqa: B027
         """Notes that a branch has reached a call."""

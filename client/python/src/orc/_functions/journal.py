@@ -35,6 +35,8 @@ class Journal:
         # For each fork, the branches in which an earlier run was cancelled, and those in which it took a signal.
         self._cancelled: defaultdict[str, set[str]] = defaultdict(set)
         self._signalled: defaultdict[str, set[str]] = defaultdict(set)
+        # For each fork, the branches with a failure or a cancel of an earlier run.
+        self._failed: defaultdict[str, set[str]] = defaultdict(set)
         # The numbers of the earlier races that a cancel has decided.
         self._cancelled_races: set[int] = set()
         # For each fork, the `waiting` entries below it that no race has dropped: their numbers and branches.
@@ -66,6 +68,8 @@ class Journal:
     def _add_earlier(self, entry: Entry) -> None:
         self._earlier.append(entry)
         key, kind, state = entry["key"], entry["kind"], entry["state"]
+        for fork, position in forks_above(key) if state in ("failed", "cancelled") else ():
+            self._failed[fork].add(position)
         if kind == "race":
             winner = str(entry.get("value", 0))
             # A signal that a loser has returned to the run would arrive twice.
@@ -83,10 +87,16 @@ class Journal:
         is_failure = entry["state"] in ("failed", "cancelled") or entry["number"] in self._cancelled_races
         return None if entry["state"] == "waiting" or (is_failure and not self._has_dependent(entry)) else entry
 
-    def is_lost(self, key: str) -> bool:
-        """Whether a call is below a loser of a recorded race."""
-        races = ((self.find(fork), position) for fork, position in forks_above(key))
-        return any(race and race["kind"] == "race" and str(race.get("value", 0)) != own for race, own in races)
+    def races_lost_by(self, key: str) -> Iterator[tuple[str, str]]:
+        """Yields the key and the winner of each recorded race that has a call below a loser."""
+        for fork, own in forks_above(key):
+            race = self.find(fork)
+            if race and race["kind"] == "race" and (winner := str(race.get("value", 0))) != own:
+                yield fork, winner
+
+    def may_continue(self, race: str, winner: str) -> bool:
+        """Whether a retry may take the winner of a recorded race further than it got before."""
+        return bool(self.latest[race].get("earlier")) and winner in self._failed.get(race, ())
 
     def waits_of_losers(self, race: str, winner: int) -> list[int]:
         """Returns the `drop` of a race."""

@@ -21,6 +21,8 @@ from .journal import forks_above
 
 # The longest replay, in seconds. Only code that awaits something unrecorded needs it.
 REPLAY_TIMEOUT = 60.0
+# The turns of the event loop in which the code can react to one result, before it gets the next.
+RELEASE_TURNS = 20
 
 
 class TracingHost(Host):
@@ -93,6 +95,28 @@ class Replay(TracingHost):
 
     async def report_spending(self, usd: float) -> Mapping[str, Any]:
         raise AssertionError("a replay spends nothing")
+
+
+class ReversedReplay(Replay):
+    """Lets the last of overlapping calls end first. Any other replay ends them in the order in which they begin."""
+
+    def on_begin(self) -> None:
+        super().on_begin()
+        self._held: list[asyncio.Future[None]] = []
+        self._releaser: asyncio.Task[None] | None = None
+
+    async def pace_overlapping_call(self) -> None:
+        self._held.append(gate := asyncio.get_running_loop().create_future())
+        self._releaser = self._releaser or asyncio.create_task(self._release())
+        await gate
+
+    async def _release(self) -> None:
+        while self._held:
+            for _ in range(RELEASE_TURNS):
+                await asyncio.sleep(0)
+            if not (gate := self._held.pop()).done():
+                gate.set_result(None)
+        self._releaser = None
 
 
 def reachable_keys(entries: Sequence[Entry], after: int = 0) -> list[str]:

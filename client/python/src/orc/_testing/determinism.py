@@ -11,7 +11,7 @@ from typing import Any
 
 from .._functions.branch import DivergedError, UnfitResultError
 from .._functions.execution import Ending
-from .._functions.replay import Replay, TracingHost, reachable_keys
+from .._functions.replay import Replay, ReversedReplay, TracingHost, reachable_keys
 from .._values import Encoder, json_bytes
 from .._worker.context import Context
 from .._worker.failures import find_task_error
@@ -61,6 +61,15 @@ class Auditor:
         if (first := self._describe(ending)) != (second := self._describe(again)):
             last = self._journal.entries[-1]["key"] if self._journal.entries else "its start"
             raise NondeterminismError(f"after {last}, one execution {first}, and another one {second}")
+        keyed = [each for each in self._journal.entries if "]" in each["key"]]
+        # A failure may keep overlapping calls from beginning, so their order could matter in correct code.
+        if keyed and not any(each.get("error") for each in keyed):
+            replay = ReversedReplay(
+                Context({"action": self._function.name}), self._encoder, self._journal.entries, [], 0
+            )
+            if first != (second := self._describe(await replay.replay(self._function, self._payload))):
+                detail = f"one execution {first}, and one whose overlapping calls ended in another order {second}"
+                raise NondeterminismError(f"{detail}. To take the first result, use `flow.race`")
 
     def _describe(self, ending: Ending | None) -> str:
         if ending is None:
