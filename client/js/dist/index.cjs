@@ -2631,6 +2631,8 @@ var StepError = class extends TaskError {
     super(code, message, { retryable: false });
     this.name = "StepError";
     this.key = key;
+    this.stack = `${this.name}: ${message}
+    at ${key}`;
   }
 };
 
@@ -2887,6 +2889,8 @@ var Branch = class {
   #children = /* @__PURE__ */ new Set();
   /** @type {Map<string, number>} */
   #counts = /* @__PURE__ */ new Map();
+  /** How many calls without an explicit key the branch has made. */
+  #countedCount = 0;
   /** The explicit keys that were used. @type {Set<string>} */
   #used = /* @__PURE__ */ new Set();
   /** Whether each open call has an explicit key, by its key. @type {Map<string, boolean>} */
@@ -2926,6 +2930,7 @@ var Branch = class {
    */
   async run(code) {
     if (this.isStopped) return never();
+    this.execution.unreached.live.add(this.prefix);
     this.#update();
     let result;
     try {
@@ -2933,13 +2938,14 @@ var Branch = class {
     } catch (error) {
       result = { type: "threw", error };
       if (this.#open.size > 0 || this.#used.size > 0) await this.#finishCalls();
-      this.execution.unreached.forget(this.prefix, { keyedOnly: true });
+      this.execution.unreached.excuseOverlaps(this.prefix);
     }
     const [open] = this.#open.keys();
     if (open)
       this.refuse(`the code returned before ${open} had ended: await each call, or use \`flow.race\``);
     if (this.isStopped) return never();
     this.#hasEnded = true;
+    this.execution.unreached.live.delete(this.prefix);
     this.#update();
     if (this.#parent) this.#parent.#children.delete(this);
     return result;
@@ -2974,17 +2980,19 @@ var Branch = class {
     const entry = this.execution.journal.last(key);
     const { kind, digest } = call;
     const isKeyed = call.key !== void 0;
-    if (!this.isStopped) this.execution.host.observe?.({ prefix: this.prefix, key, kind, digest, isKeyed });
+    const { host, isScouting } = this.execution;
+    const position = isKeyed ? void 0 : this.#countedCount++;
+    if (!this.isStopped && !isScouting) host.observe?.({ prefix: this.prefix, key, kind, digest, position });
     this.#check(key, call, entry);
     if (this.isStopped) return never();
     if (entry) this.execution.unreached.reach(entry);
     this.#open.set(key, isKeyed);
     this.#update();
     try {
+      if (isKeyed && host.pace) await this.work(host.pace());
       return await act(key, entry);
     } catch (error) {
-      if (isKeyed && !(error instanceof StepError))
-        this.execution.unreached.forget(this.prefix, { keyedOnly: true });
+      if (isKeyed && !(error instanceof StepError)) this.execution.unreached.excuseOverlaps(this.prefix);
       throw error;
     } finally {
       if (this.isStopped) await never();
@@ -3031,8 +3039,8 @@ var Branch = class {
    * @returns {Promise<JournalEntry>}
    */
   write(entry, drop) {
-    const { host, journal } = this.execution;
-    return host.isDry ? never() : this.send(journal.write({ entry, branch: this, drop }));
+    const { isDry, journal } = this.execution;
+    return isDry ? never() : this.send(journal.write({ entry, branch: this, drop }));
   }
   /**
    * Awaits a call of the host. Its failure ends the execution.
@@ -3072,14 +3080,16 @@ var Branch = class {
   /** Resolves when no new work is in doubt. Diverges if the branches have gone as far as they can before that. */
   async outlastDoubts() {
     const { execution } = this;
-    const { busy, unreached } = execution;
+    const { busy, journal, unreached } = execution;
     let [strayCount, quietCount] = [0, 0];
-    for (let doubt = unreached.doubt(); doubt; doubt = unreached.doubt()) {
-      const strays = doubt.overlap === "branch" && busy.values().some((branch) => branch.#open.size === 0);
+    for (let doubt = unreached.doubt(); doubt && !execution.isScouting; doubt = unreached.doubt()) {
+      const isPatient = doubt.overlap === "branch" && !unreached.trustsBranches;
+      const strays = isPatient && busy.values().some((branch) => branch.#open.size === 0);
       const works = busy.values().some((branch) => branch.#workCount > branch.#heldCount);
       strayCount = strays ? strayCount + 1 : 0;
-      quietCount = strays || works ? 0 : quietCount + 1;
+      quietCount = strays || works || journal.isWriting ? 0 : quietCount + 1;
       unreached.trustsBranches ||= strayCount > DOUBTS.looksMax;
+      if (quietCount > 0 && execution.scout()) return;
       if (quietCount > (execution.hasExplicitKeys ? DOUBTS.looksMax : 0)) return execution.diverge(doubt);
       this.#heldCount++;
       await this.work(sleep(DOUBTS.interval, this.abortSignal));
@@ -3149,7 +3159,7 @@ var Branch = class {
       await this.outlastDoubts();
       await this.beforeWork();
     }
-    if (host.isDry) return never();
+    if (execution.isDry) return never();
     const write = this.#writer(key, call, unreached.begunAfter(key));
     if (journal.stopping === void 0 || this.hasThrown || call.ignoresStop) return begin(write, key);
     return write({ state: "cancelled", error: { code: "CANCELLED", message: journal.stopping } });
@@ -3281,21 +3291,28 @@ function runAll(parent, { name, key, codes }, concurrency) {
   return parent.open({ name, key, kind: "fork" }, async (fork) => {
     const { hasThrown } = parent;
     const results = new Array(codes.length);
-    const { unreached } = parent.execution;
-    const laneCount = Math.floor(Math.min(concurrency, codes.length));
-    for (let position = laneCount; position < codes.length; position++)
-      unreached.setAside(prefixOf(fork, position));
+    const { execution } = parent;
     let next = 0;
     const runLane = /* @__PURE__ */ __name(async () => {
       while (next < codes.length) {
         const position = next++;
         const branch = branchOf(parent, fork, position, hasThrown);
-        if (position >= laneCount) unreached.takeUp(branch.prefix);
         results[position] = await branch.run(codes[position]);
         join3(parent, branch);
       }
     }, "runLane");
-    await Promise.all(Array.from({ length: laneCount }, runLane));
+    const lanes = Array.from({ length: Math.floor(Math.min(concurrency, codes.length)) }, runLane);
+    const liftLimit = /* @__PURE__ */ __name(() => {
+      const { unreached } = execution;
+      const last = codes.findLastIndex((_, position) => unreached.hasClaims(prefixOf(fork, position)));
+      if (last < next || parent.isStopped) return false;
+      while (next <= last) lanes.push(runLane());
+      return true;
+    }, "liftLimit");
+    if (execution.isScouting) liftLimit();
+    execution.limits.add(liftLimit);
+    for (const lane of lanes) await lane;
+    execution.limits.delete(liftLimit);
     return results.map(unwrap);
   });
 }
@@ -3721,6 +3738,8 @@ var Journal = class {
   #waitsByBranch = /* @__PURE__ */ new Map();
   /** By key. @type {Map<string, (entry: JournalEntry) => void>} */
   #listeners = /* @__PURE__ */ new Map();
+  /** The prefixes of the branches with a failure or a cancel of an earlier run. @type {Set<string>} */
+  #failedEarlier = /* @__PURE__ */ new Set();
   /** @type {QueuedWrite[]} */
   #queue = [];
   #isWriting = false;
@@ -3738,6 +3757,10 @@ var Journal = class {
     const isRepeated = repeatedAfterRetry(earlier);
     for (const entry of earlier)
       if (this.last(entry.key) === entry && isRepeated(entry)) this.#lastByKey.delete(entry.key);
+  }
+  /** Whether a write is due or in flight. */
+  get isWriting() {
+    return this.#isWriting;
   }
   /** @param {string} key */
   last(key) {
@@ -3764,17 +3787,24 @@ var Journal = class {
    */
   waitsBelow(prefix) {
     const entries = this.#waitsByBranch.get(prefix) ?? [];
-    return entries.filter(({ key }) => !this.isLost(key)).map(({ number }) => number);
+    return entries.filter(({ key }) => this.racesLostBy(key).length === 0).map(({ number }) => number);
   }
   /**
-   * Whether a call is below a loser of a recorded race.
+   * The recorded races that have a call below a loser.
    * @param {string} key
    */
-  isLost(key) {
-    return levelsOf(key).some(({ prefix, segment: segment2, position }) => {
-      const fork = this.last(prefix + segment2);
-      return position !== void 0 && fork?.kind === "race" && fork.state === "completed" && (fork.value ?? 0) !== position;
+  racesLostBy(key) {
+    return levelsOf(key).flatMap(({ prefix, segment: segment2, position }) => {
+      const fork = position === void 0 ? void 0 : this.last(prefix + segment2);
+      return fork?.kind === "race" && fork.state === "completed" && (fork.value ?? 0) !== position ? [fork] : [];
     });
+  }
+  /**
+   * Whether a retry may take the winner of a recorded race further than it got before.
+   * @param {JournalEntry} race
+   */
+  mayContinue({ key, value = 0, earlier = false }) {
+    return earlier && this.#failedEarlier.has(prefixOf(key, value));
   }
   /**
    * Returns the last entry of the key after the write, which the cluster may have replaced or already ended.
@@ -3854,12 +3884,21 @@ var Journal = class {
   #add(entry) {
     this.seen = entry.number;
     if (isRestart(entry)) {
-      for (const index of [this.begun, this.#lastByKey, this.#waitsByBranch, this.#listeners]) index.clear();
+      for (const index of [
+        this.begun,
+        this.#lastByKey,
+        this.#waitsByBranch,
+        this.#listeners,
+        this.#failedEarlier
+      ])
+        index.clear();
       [this.restart, this.size] = [entry, 1];
       return;
     }
     this.size++;
     this.#lastByKey.set(entry.key, entry);
+    if (entry.earlier && (entry.state === "failed" || entry.state === "cancelled"))
+      for (const { prefix } of levelsOf(entry.key)) this.#failedEarlier.add(prefix);
     if (entry.state === "started" || entry.state === "waiting" && ["call", "signal"].includes(entry.kind))
       this.begun.set(entry.key, entry.number);
     if (entry.state !== "waiting") {
@@ -3947,23 +3986,36 @@ __name(highestTotal, "highestTotal");
 var ALL = "*";
 var COUNTED = "";
 var KEEP_WAIT = "deploy code that keeps the old wait";
+var KEEP_ORDER = "deploy code that keeps the branches and their order";
 var Unreached = class {
   static {
     __name(this, "Unreached");
   }
   /** By key. @type {Map<string, Claim>} */
   claims = /* @__PURE__ */ new Map();
-  /** Whether a claim in another branch casts no doubt, because that branch may still reach it. */
+  /** The prefixes of the branches that have begun and not ended. @type {Set<string>} */
+  live = /* @__PURE__ */ new Set();
+  /** Whether a claim in another live branch casts no doubt, because that branch may wait for a lock. */
   trustsBranches = false;
+  /** Whether the branches behind the limits have replayed. */
+  hasScouted = false;
   #journal;
-  /** The keys of the claims that are not set aside, by identity. @type {Map<string, Set<string>>} */
+  /** The keys of the claims, by identity. @type {Map<string, Set<string>>} */
   #twins = /* @__PURE__ */ new Map();
+  /** The claims with effects that other branches may have to wait for, by their explicit keys. @type {Map<string, Set<string>>} */
+  #effects = /* @__PURE__ */ new Map();
+  /** @type {Set<string>} */
+  #excused = /* @__PURE__ */ new Set();
   /** By the prefix of a branch. @type {Map<string, Claim[]>} */
   #below = /* @__PURE__ */ new Map();
   /** By the sort of claim, the prefix and the lane. @type {Map<string, Lane>} */
   #lanes = /* @__PURE__ */ new Map();
-  /** The highest `begunAfter` that was read, by the prefix and the lane. @type {Map<string, number>} */
+  /** The keys of the effects of losers, by their race and identity. @type {Map<string, string>} */
+  #lostEffects;
+  /** By the prefix and the lane, the two calls with the highest reached `begunAfter`. @type {Map<string, Map<string, number>>} */
   #passed = /* @__PURE__ */ new Map();
+  /** The number of the last failure that was read, by the prefix. @type {Map<string, number>} */
+  #failed = /* @__PURE__ */ new Map();
   /** By key. @type {Map<string, Work>} */
   #doubtful = /* @__PURE__ */ new Map();
   /** The latest wait for each signal that the code has called. @type {Map<string, { key: string, begunAfter: number }>} */
@@ -3971,10 +4023,12 @@ var Unreached = class {
   /** @param {Journal} journal As it is before the first call. */
   constructor(journal) {
     this.#journal = journal;
+    this.#lostEffects = new Map(lostEffectsOf(journal));
     const lanes = /* @__PURE__ */ new Map();
     for (const claim of claimsOf(journal)) {
       this.claims.set(claim.key, claim);
       this.#twins.getOrInsert(claim.identity, /* @__PURE__ */ new Set()).add(claim.key);
+      if (!claim.isSignal) this.#effects.getOrInsert(explicitKeysOf(claim.key), /* @__PURE__ */ new Set()).add(claim.key);
       for (const { prefix, segment: segment2 } of levelsOf(claim.key)) {
         this.#below.getOrInsert(prefix, []).push(claim);
         for (const lane of [ALL, laneOf(segment2)])
@@ -3982,6 +4036,13 @@ var Unreached = class {
       }
     }
     for (const [place, calls] of lanes) this.#lanes.set(place, [...calls]);
+    if (this.claims.size > 0) for (const key of besideFailures([...journal.lastEntries()])) this.#excuse(key);
+  }
+  /** Keeps for the next execution what a scouting one has reached. */
+  beginAgain() {
+    [this.trustsBranches, this.hasScouted] = [false, true];
+    this.live.clear();
+    this.#doubtful.clear();
   }
   /**
    * Notes that the code has made a recorded call.
@@ -3989,7 +4050,8 @@ var Unreached = class {
    */
   reach({ key, kind, begunAfter = 0 }) {
     if (this.claims.size === 0) return;
-    this.#remove(key);
+    this.claims.delete(key);
+    if (kind !== "race") this.#pass(key, begunAfter);
     if (kind === "signal") this.#noteWait(key, begunAfter);
   }
   /**
@@ -3999,12 +4061,9 @@ var Unreached = class {
   read({ key, kind, state, number, begunAfter = 0 }) {
     if (this.claims.size === 0 || kind === "race") return;
     const isFailure = state === "failed" || state === "cancelled";
-    for (const { prefix, segment: segment2 } of levelsOf(key))
-      for (const lane of [ALL, isFailure ? COUNTED : laneOf(segment2)])
-        this.#passed.set(
-          prefix + lane,
-          Math.max(this.#passedIn(prefix, lane), isFailure ? number : begunAfter)
-        );
+    this.#pass(key, isFailure ? number : begunAfter);
+    for (const { prefix } of isFailure ? levelsOf(key) : [])
+      this.#failed.set(prefix, Math.max(this.#failed.get(prefix) ?? 0, number));
   }
   /**
    * The `begunAfter` of a new call.
@@ -4015,22 +4074,27 @@ var Unreached = class {
     if (this.claims.size === 0 || stopping !== void 0) return seen;
     return Math.min(...[false, true].map((isSignal) => this.#ahead(key, isSignal)?.passed ?? seen));
   }
-  /** @param {string} prefix Of a branch that waits for its turn in a `map`. */
-  setAside(prefix) {
-    for (const { key, identity } of this.#below.get(prefix) ?? []) this.#twins.get(identity)?.delete(key);
-  }
-  /** @param {string} prefix Of a branch that begins. */
-  takeUp(prefix) {
-    for (const { key, identity } of this.#below.get(prefix) ?? [])
-      if (this.claims.has(key)) this.#twins.get(identity)?.add(key);
-  }
   /**
-   * Gives up the claims of a branch that has lost, or those of overlapping calls that an error may have ended.
+   * Whether the journal has claims in or below a branch.
    * @param {string} prefix
    */
-  forget(prefix, { keyedOnly = false } = {}) {
+  hasClaims(prefix) {
+    return this.#below.has(prefix);
+  }
+  /**
+   * Gives up the claims of a branch that has lost a race, or may wait for a lock.
+   * @param {string} prefix
+   */
+  forget(prefix) {
+    for (const { key } of this.#below.get(prefix) ?? []) this.claims.delete(key);
+  }
+  /**
+   * Notes an error that may have ended the overlapping calls of a branch.
+   * @param {string} prefix
+   */
+  excuseOverlaps(prefix) {
     for (const { key } of this.#below.get(prefix) ?? [])
-      if (!keyedOnly || key.includes("]", prefix.length)) this.#remove(key);
+      if (key.includes("]", prefix.length)) this.#excuse(key);
   }
   /**
    * Notes a new wait or step with effects, and returns the doubt about it.
@@ -4040,15 +4104,21 @@ var Unreached = class {
    */
   begin(key, call) {
     const { kind } = call;
-    for (const { prefix, segment: segment2 } of kind === "step" || key.includes("]") ? [] : levelsOf(key).slice(0, -1)) {
-      const race = this.#journal.last(prefix + segment2);
-      if (!race || race.earlier) continue;
+    const work = workOf(key, call);
+    for (const { prefix, segment: segment2 } of levelsOf(key).slice(0, -1)) {
+      const fork = prefix + segment2;
+      const old = (kind === "step" || kind === "call") && this.#lostEffects.get(`${fork}/${work.identity}`);
+      if (old) {
+        const reason2 = `has had its effects in a loser, so the new ${key} might repeat them`;
+        return { key: old, reason: reason2, remedy: KEEP_ORDER };
+      }
+      const race = this.#journal.last(fork);
+      if (!race || race.earlier || kind === "step" || key.includes("]", fork.length)) continue;
       const reason = `was won by a branch without the new wait ${key}, which would have no rival`;
-      return { key: race.key, reason, remedy: "deploy code that keeps the branches and their order" };
+      return { key: fork, reason, remedy: KEEP_ORDER };
     }
     if (this.claims.size === 0 || !["step", "call", "signal"].includes(kind)) return void 0;
     if (kind === "signal") this.#noteWait(key, Number.POSITIVE_INFINITY);
-    const work = workOf(key, call);
     const doubt = this.#doubtAbout(work);
     if (doubt) this.#doubtful.set(key, work);
     return doubt;
@@ -4071,11 +4141,11 @@ var Unreached = class {
     if (this.#journal.stopping !== void 0) return void 0;
     for (const claim of this.claims.values()) {
       const { key, number } = claim;
-      if (!claim.isSignal || this.#isAside(claim)) continue;
+      if (!claim.isSignal) continue;
       if (isFinal ? this.#journal.last(key)?.state !== "completed" : key.includes("]")) continue;
       const later = this.#lastWaits.get(nameOf(key));
       if (later && later.begunAfter >= number && overlapOf(key, later.key)) return moved(key, later.key);
-      if (isFinal && number > this.#passedIn("", ALL))
+      if (isFinal && !this.#isPassed(claim))
         return { key, reason: "is no longer reached, so its signal would be lost", remedy: KEEP_WAIT };
     }
     return void 0;
@@ -4086,25 +4156,54 @@ var Unreached = class {
    */
   earliest(doubt) {
     const [work] = this.#doubtful.values();
-    const ahead = work && !work.isSignal && this.#ahead(work.key, false);
-    if (!ahead) return doubt;
-    for (const { key, number, isSignal } of this.claims.values())
-      if (!isSignal && number > ahead.passed && !overlapOf(key, work.key)) return { ...doubt, key };
+    if (!work || work.isSignal || !this.#ahead(work.key, false)) return doubt;
+    for (const claim of this.claims.values()) {
+      const { key, isSignal } = claim;
+      if (!(isSignal || this.#isPassed(claim) || this.#excused.has(key) || overlapOf(key, work.key)))
+        return { ...doubt, key };
+    }
     return doubt;
   }
   /**
    * @param {Work} work
    * @returns {Doubt | undefined}
    */
-  #doubtAbout({ key, isSignal, identity }) {
+  #doubtAbout(work) {
+    const { key, isSignal } = work;
     if (isSignal && this.#journal.stopping !== void 0) return void 0;
-    const [twin] = this.#twins.get(identity) ?? [];
-    const old = (isSignal ? void 0 : this.#ahead(key, false)?.claim.key) ?? twin;
-    if (old === void 0 || this.trustsBranches && overlapOf(old, key) === "branch") return void 0;
+    const old = (isSignal ? void 0 : this.#ahead(key, false)?.claim.key) ?? this.#elsewhere(work);
+    if (old === void 0) return void 0;
     if (isSignal) return moved(old, key);
     const reason = `has had its effects and is not reached, so the new ${key} might repeat them`;
-    const remedy = "deploy code that keeps the old key and adds new effects only behind it";
-    return { key: old, reason, remedy, overlap: overlapOf(old, key) };
+    return doubtOf(
+      old,
+      key,
+      reason,
+      "deploy code that keeps the old key and adds new effects only behind it"
+    );
+  }
+  /**
+   * A twin, or a claim that another branch has not passed. Discards the others that it meets.
+   * @param {Work} work
+   */
+  #elsewhere({ key, isSignal, identity }) {
+    const twins = this.#twins.get(identity);
+    const effects = isSignal ? [] : [this.#effects.get(""), this.#effects.get(explicitKeysOf(key))];
+    for (const keys of [twins, ...effects])
+      for (const old of keys ?? []) {
+        const [claim, branch] = [this.claims.get(old), branchApart(old, key)];
+        const isTrusted = this.trustsBranches && branch !== void 0 && this.live.has(branch);
+        if (claim && !isTrusted && (keys === twins || branch && this.#isDue(claim, branch))) return old;
+        keys?.delete(old);
+      }
+    return void 0;
+  }
+  /**
+   * @param {Claim} claim
+   * @param {string} branch
+   */
+  #isDue(claim, branch) {
+    return !this.#excused.has(claim.key) && !this.#isPassed(claim, branch, true);
   }
   /**
    * A claim that cannot run beside this call, with the number that its branch has passed.
@@ -4115,38 +4214,69 @@ var Unreached = class {
     for (const { prefix, segment: segment2, position } of levelsOf(key).reverse()) {
       const own = laneOf(segment2);
       for (const lane of own ? [COUNTED, own] : [ALL]) {
-        const passed = Math.max(this.#passedIn(prefix, COUNTED), this.#passedIn(prefix, lane || ALL));
-        const calls = this.#lanes.get(`${isSignal}/${prefix}${lane}`) ?? [];
-        const claim = this.#lastClaim(calls, position === void 0 ? void 0 : segment2);
-        if (claim && claim.number > passed && !this.#isAside(claim)) return { claim, passed };
+        const found = this.#lastClaim(prefix, lane, isSignal, position === void 0 ? void 0 : segment2);
+        if (!found) continue;
+        const passed = this.#passedBeside(prefix, found.segment, lane.endsWith("]"));
+        return { claim: found.claim, passed: Math.max(passed, this.#failed.get(prefix) ?? 0) };
       }
     }
     return void 0;
   }
   /**
-   * Discards the reached claims that it meets, so all searches together take linear time.
-   * @param {Lane} calls
+   * Discards the reached and passed claims that it meets, so all searches together take linear time.
+   * @param {string} prefix
+   * @param {string} lane
+   * @param {boolean} isSignal
    * @param {string | undefined} openFork
    */
-  #lastClaim(calls, openFork) {
+  #lastClaim(prefix, lane, isSignal, openFork) {
+    const calls = this.#lanes.get(`${isSignal}/${prefix}${lane}`) ?? [];
+    const isOwnKey = lane.endsWith("]");
+    const counts = /* @__PURE__ */ __name((claim) => this.claims.has(claim.key) && (isOwnKey || !this.#excused.has(claim.key)) && !this.#isPassed(claim, prefix, isOwnKey), "counts");
     for (let index = calls.length - 1; index >= 0; index--) {
       const [segment2, claims] = calls[index];
-      while (claims.length > 0 && !this.claims.has(claims[claims.length - 1].key)) claims.pop();
+      while (claims.length > 0 && !counts(claims[claims.length - 1])) claims.pop();
       if (claims.length === 0) calls.splice(index, 1);
-      else if (segment2 !== openFork) return claims.at(-1);
+      else if (segment2 !== openFork) return { segment: segment2, claim: claims[claims.length - 1] };
     }
     return void 0;
   }
   /**
-   * @param {string} prefix
-   * @param {string} lane
+   * @param {Claim} claim
+   * @param {string} [branch] Only the entries in or below it count.
+   * @param {boolean} [isOwnKey]
    */
-  #passedIn(prefix, lane) {
-    return this.#passed.get(prefix + lane) ?? 0;
+  #isPassed({ key, number }, branch = "", isOwnKey = false) {
+    return levelsOf(key).some(
+      ({ prefix, segment: segment2 }) => prefix.length >= branch.length && this.#passedBeside(prefix, segment2, isOwnKey) >= number
+    );
   }
-  /** @param {Claim} claim */
-  #isAside({ key, identity }) {
-    return !this.#twins.get(identity)?.has(key);
+  /**
+   * The highest `begunAfter` of a branch's other calls.
+   * @param {string} prefix
+   * @param {string} segment
+   * @param {boolean} isOwnKey Whether calls with other explicit keys do not count.
+   */
+  #passedBeside(prefix, segment2, isOwnKey) {
+    const own = laneOf(segment2);
+    let passed = 0;
+    for (const lane of isOwnKey && own ? [COUNTED, own] : [ALL])
+      for (const [call, number] of this.#passed.get(prefix + lane) ?? [])
+        if (call !== segment2) passed = Math.max(passed, number);
+    return passed;
+  }
+  /**
+   * @param {string} key
+   * @param {number} number
+   */
+  #pass(key, number) {
+    for (const { prefix, segment: segment2 } of levelsOf(key))
+      for (const lane of [ALL, laneOf(segment2)]) {
+        const calls = this.#passed.getOrInsert(prefix + lane, /* @__PURE__ */ new Map());
+        calls.set(segment2, Math.max(calls.get(segment2) ?? 0, number));
+        if (calls.size > 2)
+          calls.delete([...calls].reduce((one, other) => other[1] < one[1] ? other : one)[0]);
+      }
   }
   /**
    * @param {string} key
@@ -4158,28 +4288,44 @@ var Unreached = class {
       this.#lastWaits.set(name, { key, begunAfter });
   }
   /** @param {string} key */
-  #remove(key) {
-    const claim = this.claims.get(key);
-    if (claim) this.#twins.get(claim.identity)?.delete(key);
-    this.claims.delete(key);
+  #excuse(key) {
+    this.#excused.add(key);
+    if (this.claims.get(key)?.isSignal) this.claims.delete(key);
   }
 };
 function moved(old, key) {
   const reason = `is no longer reached, so the new wait ${key} would miss its signal`;
-  return { key: old, reason, remedy: KEEP_WAIT, overlap: overlapOf(old, key) };
+  return doubtOf(old, key, reason, KEEP_WAIT);
 }
 __name(moved, "moved");
+function doubtOf(old, key, reason, remedy) {
+  const overlap = overlapOf(old, key);
+  return {
+    key: old,
+    reason,
+    remedy: overlap === "key" ? `${remedy}, with no lock around these calls` : remedy,
+    overlap
+  };
+}
+__name(doubtOf, "doubtOf");
 function* claimsOf(journal) {
-  if (journal.begun.size === 0) return;
-  const interruptible = besideFailures([...journal.lastEntries()]);
   for (const [key, number] of journal.begun) {
     const entry = journal.last(key);
-    if (!entry || interruptible.has(key) || journal.isLost(key)) continue;
+    if (!entry || journal.racesLostBy(key).length > 0) continue;
     if (entry.kind !== "signal" || entry.state === "waiting" || entry.state === "completed")
       yield { ...workOf(key, entry), number };
   }
 }
 __name(claimsOf, "claimsOf");
+function* lostEffectsOf(journal) {
+  for (const key of journal.begun.keys()) {
+    const entry = journal.last(key);
+    if (!entry || entry.kind === "signal") continue;
+    for (const race of journal.racesLostBy(key))
+      if (!journal.mayContinue(race)) yield [`${race.key}/${workOf(key, entry).identity}`, key];
+  }
+}
+__name(lostEffectsOf, "lostEffectsOf");
 function besideFailures(entries) {
   if (!entries.some(({ key, error }) => error && key.includes("]"))) return /* @__PURE__ */ new Set();
   const counted = /* @__PURE__ */ new Map();
@@ -4199,10 +4345,19 @@ function besideFailures(entries) {
 __name(besideFailures, "besideFailures");
 function workOf(key, { kind, digest = "" }) {
   if (kind === "signal") return { key, isSignal: true, identity: nameOf(key) };
-  const explicitKeys = levelsOf(key).map(({ segment: segment2 }) => laneOf(segment2));
-  return { key, isSignal: false, identity: `${nameOf(key)}/${digest}/${explicitKeys.join("")}` };
+  return { key, isSignal: false, identity: `${nameOf(key)}/${digest}` };
 }
 __name(workOf, "workOf");
+function explicitKeysOf(key) {
+  return levelsOf(key).map(({ segment: segment2 }) => laneOf(segment2)).join("");
+}
+__name(explicitKeysOf, "explicitKeysOf");
+function branchApart(old, key) {
+  const [ones, others] = [old.split("/"), key.split("/")];
+  const index = ones.findIndex((segment2, at) => at < others.length && segment2 !== others[at]);
+  return index % 2 === 1 ? `${ones.slice(0, index + 1).join("/")}/` : void 0;
+}
+__name(branchApart, "branchApart");
 function overlapOf(old, key) {
   const [ones, others] = [old.split("/"), key.split("/")];
   const index = others.findIndex((segment2, at) => at < ones.length && segment2 !== ones[at]);
@@ -4230,9 +4385,11 @@ async function execute(host, body) {
   const meter = new Meter(host, life.signal);
   try {
     if (host.hasEntries) await journal.load();
-    for (; ; ) {
-      const ending = await new Execution(host, journal, meter).run(body);
-      if (ending.type !== "restarted") return ending;
+    for (let unreached = new Unreached(journal); ; ) {
+      const ending = await new Execution(host, journal, meter, unreached).run(body);
+      if (ending.type === "scouted") unreached.beginAgain();
+      else if (ending.type === "restarted") unreached = new Unreached(journal);
+      else return ending;
     }
   } catch (error) {
     return { type: "aborted", error };
@@ -4255,6 +4412,10 @@ var Execution = class {
   hasExplicitKeys = false;
   /** The keys of the failures of an earlier run that the function has read. @type {string[]} */
   keptFailures = [];
+  /** For each open fork, a function that begins its branches up to the last with claims, if any. @type {Set<() => boolean>} */
+  limits = /* @__PURE__ */ new Set();
+  /** Whether branches have begun before their turn. */
+  isScouting = false;
   #root = new Branch(this);
   #life = new AbortController();
   /** @type {PromiseWithResolvers<Ending>} */
@@ -4269,12 +4430,17 @@ var Execution = class {
    * @param {Host} host
    * @param {Journal} journal
    * @param {Meter} meter
+   * @param {Unreached} unreached
    */
-  constructor(host, journal, meter) {
+  constructor(host, journal, meter, unreached) {
     this.host = host;
     this.journal = journal;
     this.meter = meter;
-    this.unreached = new Unreached(journal);
+    this.unreached = unreached;
+  }
+  /** Whether each call without a recorded result blocks. */
+  get isDry() {
+    return this.host.isDry || this.isScouting;
   }
   /** @param {FunctionBody} body */
   async run(body) {
@@ -4312,17 +4478,39 @@ var Execution = class {
     this.end({ type: "diverged", key, message: `${key} ${reason}: ${remedy}, and resume the run` });
     return never();
   }
+  /** Must be called before an unreached claim pauses the run. Returns whether later branches may reach it. */
+  scout() {
+    const { unreached } = this;
+    if (this.isScouting || unreached.hasScouted) return this.isScouting;
+    const earlier = new Set(unreached.live);
+    this.isScouting = true;
+    this.isScouting = [...this.limits].filter((lift) => lift()).length > 0;
+    if (this.isScouting) this.#superviseScouting(earlier).catch((error) => this.abort(error));
+    return this.isScouting;
+  }
   /** Called after each change of `busy`. */
   scheduleReview() {
     if (this.#isReviewDue || this.busy.size > 0 && this.waits.size === 0) return;
     this.#isReviewDue = true;
     defer(() => {
       this.#isReviewDue = false;
-      if (!this.#isOver) this.#review().catch((error) => this.abort(error));
+      if (!this.#isOver && !this.isScouting) this.#review().catch((error) => this.abort(error));
     });
+  }
+  /** @param {Set<string>} earlier The prefixes of the branches that have begun in their turn. */
+  async #superviseScouting(earlier) {
+    const { busy, unreached } = this;
+    for (let count = 0; count < DOUBTS.looksMax && !this.#isOver; count++) {
+      await sleep(DOUBTS.interval, this.#life.signal);
+      if (unreached.claims.size === 0 || !(busy.size > 0 || this.hasExplicitKeys)) break;
+    }
+    if (this.#isOver) return;
+    for (const prefix of busy.size > 0 ? unreached.live.difference(earlier) : []) unreached.forget(prefix);
+    this.end({ type: "scouted" });
   }
   /** @param {Result} result */
   #endWith(result) {
+    if (this.isScouting) return this.end({ type: "scouted" });
     if (result.type === "threw") return this.end({ type: "threw", error: this.#explain(result.error) });
     const lost = this.unreached.lostSignal({ isFinal: true });
     if (lost) this.diverge(lost);
@@ -4350,8 +4538,8 @@ var Execution = class {
     const time = this.#lingerTime();
     if (time > 0) return this.#linger(time);
     const lost = !this.host.isDry && this.unreached.lostSignal({ isFinal: false });
-    if (lost) this.diverge(lost);
-    else this.end({ type: "parked", seen: this.journal.seen });
+    if (!lost) this.end({ type: "parked", seen: this.journal.seen });
+    else if (!this.scout()) this.diverge(lost);
   }
   async #watch() {
     if (this.#isWatching || this.host.isDry) return;
@@ -4644,6 +4832,22 @@ var Determinism = class {
     await this.afterEntries();
     if (outcome.type !== "parked" || outcome.seen === this.#subject.journal.length)
       await this.atRest(outcome);
+    if (outcome.type !== "parked") await this.#reverse(outcome);
+  }
+  /**
+   * Lets the last of overlapping calls end first. Any other replay ends them in the order in which they begin.
+   * @param {Outcome} outcome
+   */
+  async #reverse(outcome) {
+    const { body, journal, task, client } = this.#subject;
+    const keyed = journal.entries.filter(({ key }) => key.includes("]"));
+    if (keyed.length === 0 || keyed.some(({ error }) => error)) return;
+    const sync = /* @__PURE__ */ __name(async ({ after: after2 }) => journal.read(after2, journal.length), "sync");
+    const replayed = await dryRun(body, { task: task(), sync, pace: lastFirst() }, { client });
+    if (textOf(outcome) === textOf(replayed)) return;
+    const [first, second] = [outcome, replayed].map((each) => textOf(each).slice(0, SHOWN_LENGTH_MAX));
+    const difference = `the function ${first}, but a replay whose overlapping calls ended in another order ${second}`;
+    fail(difference, "to take the first result, use `flow.race`");
   }
   /**
    * With no step in flight, a replay must get exactly as far.
@@ -4687,15 +4891,10 @@ var Determinism = class {
   /** Follows one execution. Calls with explicit keys may come in any order. */
   #trace() {
     const keys = /* @__PURE__ */ new Set();
-    const counts = /* @__PURE__ */ new Map();
     const observe = /* @__PURE__ */ __name((call) => {
-      const { prefix, key, isKeyed } = call;
+      const { prefix, key, position } = call;
       keys.add(key);
-      if (!isKeyed) {
-        const count = counts.get(prefix) ?? 0;
-        counts.set(prefix, count + 1);
-        this.#compare(`${prefix}${count}`, call);
-      }
+      if (position !== void 0) this.#compare(`${prefix}${position}`, call);
       this.#compare(key, call);
     }, "observe");
     return { keys, observe };
@@ -4717,6 +4916,19 @@ function isNotDeterministic(error) {
   return error?.code === "NOT_DETERMINISTIC";
 }
 __name(isNotDeterministic, "isNotDeterministic");
+function lastFirst() {
+  const held = [];
+  return async () => {
+    const { promise, resolve: resolve2 } = Promise.withResolvers();
+    if (held.push(resolve2) === 1)
+      do {
+        await nextTurn();
+        held.pop()?.();
+      } while (held.length > 0);
+    await promise;
+  };
+}
+__name(lastFirst, "lastFirst");
 function textOf(outcome) {
   if (outcome.type === "returned") return `returned ${sortedJson(throughJson(outcome.value, "the result"))}`;
   if (outcome.type === "parked") return "waited";
@@ -4725,8 +4937,7 @@ function textOf(outcome) {
   return `threw ${code}: ${message}`;
 }
 __name(textOf, "textOf");
-function fail(difference) {
-  const remedy = "read clocks, random numbers and outside data only in steps";
+function fail(difference, remedy = "read clocks, random numbers and outside data only in steps") {
   throw finalError("NOT_DETERMINISTIC", `${difference}: ${remedy}`);
 }
 __name(fail, "fail");

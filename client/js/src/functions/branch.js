@@ -41,6 +41,8 @@ export class Branch {
   #children = new Set();
   /** @type {Map<string, number>} */
   #counts = new Map();
+  /** How many calls without an explicit key the branch has made. */
+  #countedCount = 0;
   /** The explicit keys that were used. @type {Set<string>} */
   #used = new Set();
   /** Whether each open call has an explicit key, by its key. @type {Map<string, boolean>} */
@@ -82,6 +84,7 @@ export class Branch {
    */
   async run(code) {
     if (this.isStopped) return never();
+    this.execution.unreached.live.add(this.prefix);
     this.#update();
     /** @type {Result} */
     let result;
@@ -90,13 +93,14 @@ export class Branch {
     } catch (error) {
       result = { type: 'threw', error };
       if (this.#open.size > 0 || this.#used.size > 0) await this.#finishCalls();
-      this.execution.unreached.forget(this.prefix, { keyedOnly: true });
+      this.execution.unreached.excuseOverlaps(this.prefix);
     }
     const [open] = this.#open.keys();
     if (open)
       this.refuse(`the code returned before ${open} had ended: await each call, or use \`flow.race\``);
     if (this.isStopped) return never();
     this.#hasEnded = true;
+    this.execution.unreached.live.delete(this.prefix);
     this.#update();
     if (this.#parent) this.#parent.#children.delete(this);
     return result;
@@ -135,17 +139,19 @@ export class Branch {
     const entry = this.execution.journal.last(key);
     const { kind, digest } = call;
     const isKeyed = call.key !== undefined;
-    if (!this.isStopped) this.execution.host.observe?.({ prefix: this.prefix, key, kind, digest, isKeyed });
+    const { host, isScouting } = this.execution;
+    const position = isKeyed ? undefined : this.#countedCount++;
+    if (!this.isStopped && !isScouting) host.observe?.({ prefix: this.prefix, key, kind, digest, position });
     this.#check(key, call, entry);
     if (this.isStopped) return never();
     if (entry) this.execution.unreached.reach(entry);
     this.#open.set(key, isKeyed);
     this.#update();
     try {
+      if (isKeyed && host.pace) await this.work(host.pace());
       return await act(key, entry);
     } catch (error) {
-      if (isKeyed && !(error instanceof StepError))
-        this.execution.unreached.forget(this.prefix, { keyedOnly: true });
+      if (isKeyed && !(error instanceof StepError)) this.execution.unreached.excuseOverlaps(this.prefix);
       throw error;
     } finally {
       if (this.isStopped) await never();
@@ -195,8 +201,8 @@ export class Branch {
    * @returns {Promise<JournalEntry>}
    */
   write(entry, drop) {
-    const { host, journal } = this.execution;
-    return host.isDry ? never() : this.send(journal.write({ entry, branch: this, drop }));
+    const { isDry, journal } = this.execution;
+    return isDry ? never() : this.send(journal.write({ entry, branch: this, drop }));
   }
 
   /**
@@ -240,15 +246,17 @@ export class Branch {
   /** Resolves when no new work is in doubt. Diverges if the branches have gone as far as they can before that. */
   async outlastDoubts() {
     const { execution } = this;
-    const { busy, unreached } = execution;
+    const { busy, journal, unreached } = execution;
     let [strayCount, quietCount] = [0, 0];
-    for (let doubt = unreached.doubt(); doubt; doubt = unreached.doubt()) {
+    for (let doubt = unreached.doubt(); doubt && !execution.isScouting; doubt = unreached.doubt()) {
       // A branch without an open call awaits something unrecorded, such as a lock of this branch.
-      const strays = doubt.overlap === 'branch' && busy.values().some((branch) => branch.#open.size === 0);
+      const isPatient = doubt.overlap === 'branch' && !unreached.trustsBranches;
+      const strays = isPatient && busy.values().some((branch) => branch.#open.size === 0);
       const works = busy.values().some((branch) => branch.#workCount > branch.#heldCount);
       strayCount = strays ? strayCount + 1 : 0;
-      quietCount = strays || works ? 0 : quietCount + 1;
+      quietCount = strays || works || journal.isWriting ? 0 : quietCount + 1;
       unreached.trustsBranches ||= strayCount > DOUBTS.looksMax;
+      if (quietCount > 0 && execution.scout()) return;
       if (quietCount > (execution.hasExplicitKeys ? DOUBTS.looksMax : 0)) return execution.diverge(doubt);
       this.#heldCount++;
       await this.work(sleep(DOUBTS.interval, this.abortSignal));
@@ -324,7 +332,7 @@ export class Branch {
       await this.outlastDoubts();
       await this.beforeWork();
     }
-    if (host.isDry) return never();
+    if (execution.isDry) return never();
     const write = this.#writer(key, call, unreached.begunAfter(key));
     if (journal.stopping === undefined || this.hasThrown || call.ignoresStop) return begin(write, key);
     return write({ state: 'cancelled', error: { code: 'CANCELLED', message: journal.stopping } });

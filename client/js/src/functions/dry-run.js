@@ -12,7 +12,7 @@ import { finalError } from './values.js';
 /**
  * The outcome is `parked` once each branch has reached a call without a result.
  * @param {FunctionBody} body
- * @param {Pick<Host, 'task' | 'sync' | 'observe'>} source
+ * @param {Pick<Host, 'task' | 'sync' | 'observe' | 'pace'>} source
  * @param {{ client?: Client, timeout?: number, signal?: AbortSignal }} [options]
  */
 export async function dryRun(body, source, { client, timeout = Number.POSITIVE_INFINITY, signal } = {}) {

@@ -7,6 +7,7 @@
 //
 //   working   A branch is busy. If another one waits, a poll watches the journal for the end of that wait.
 //   resting   No branch is busy. With a long journal, one poll waits for news, because a replay would cost more.
+//   scouting  `scout` has lifted the limits of the maps. The branches replay, and the function is executed again.
 //   over      It has an outcome. The function has returned, thrown or restarted, or the engine has stopped it.
 //
 // Invariants:
@@ -17,6 +18,8 @@
 //   3. A branch that awaits a step or a write is busy, so an execution parks only when all is recorded.
 //   4. The state is reviewed in a turn of the event loop of its own, after all promise reactions have run.
 //   5. No call takes time that grows with the journal.
+//   6. A branch that begins before its turn in a `map` may see other variables. So a scouting execution writes nothing
+//      and has no result. Only the claims that it has reached count for the next one.
 //
 // The engine assumes that a function makes the same calls when it gets the same results. The digests of arguments
 // show most violations, and the test kit shows others.
@@ -28,7 +31,7 @@
 import { findTaskError, noVerdictOf, TaskError } from '../errors.js';
 import { onAbort, sleep, TimeLimit } from '../time.js';
 import { defer } from '../worker/turns.js';
-import { Branch, never } from './branch.js';
+import { Branch, DOUBTS, never } from './branch.js';
 import { Flow } from './flow.js';
 import { Journal } from './journal.js';
 import { Meter } from './meter.js';
@@ -55,9 +58,13 @@ import { StepError } from './values.js';
  * @property {AbortSignal} draining Once it aborts, a function that only waits parks at once.
  * @property {boolean} [isDry] A call without a recorded result blocks. Nothing is executed or written.
  * @property {(call: ObservedCall) => void} [observe]
+ * @property {() => Promise<void>} [pace] Resolves when a call with an explicit key may go on.
  */
 
-/** @typedef {{ prefix: string, key: string, kind: string, digest?: string, isKeyed: boolean }} ObservedCall */
+/**
+ * `position` counts the calls of the branch. A call with an explicit key has none.
+ * @typedef {{ prefix: string, key: string, kind: string, digest?: string, position?: number }} ObservedCall
+ */
 
 /**
  * `aborted` is a failure that the function has not seen: a misused `Flow`, a refused write, or an interruption.
@@ -67,7 +74,7 @@ import { StepError } from './values.js';
  *   | { type: 'diverged', key: string, message: string }} Outcome
  */
 
-/** @typedef {Outcome | { type: 'restarted' }} Ending */
+/** @typedef {Outcome | { type: 'restarted' } | { type: 'scouted' }} Ending */
 
 /** The answers to writes also bring news, so a poll begins only after this long without any. */
 const WATCH_DELAY = 20;
@@ -87,9 +94,11 @@ export async function execute(host, body) {
   const meter = new Meter(host, life.signal);
   try {
     if (host.hasEntries) await journal.load();
-    for (;;) {
-      const ending = await new Execution(host, journal, meter).run(body);
-      if (ending.type !== 'restarted') return ending;
+    for (let unreached = new Unreached(journal); ;) {
+      const ending = await new Execution(host, journal, meter, unreached).run(body);
+      if (ending.type === 'scouted') unreached.beginAgain();
+      else if (ending.type === 'restarted') unreached = new Unreached(journal);
+      else return ending;
     }
   } catch (error) {
     return { type: 'aborted', error };
@@ -109,6 +118,10 @@ export class Execution {
   hasExplicitKeys = false;
   /** The keys of the failures of an earlier run that the function has read. @type {string[]} */
   keptFailures = [];
+  /** For each open fork, a function that begins its branches up to the last with claims, if any. @type {Set<() => boolean>} */
+  limits = new Set();
+  /** Whether branches have begun before their turn. */
+  isScouting = false;
   #root = new Branch(this);
   #life = new AbortController();
   /** @type {PromiseWithResolvers<Ending>} */
@@ -124,12 +137,18 @@ export class Execution {
    * @param {Host} host
    * @param {Journal} journal
    * @param {Meter} meter
+   * @param {Unreached} unreached
    */
-  constructor(host, journal, meter) {
+  constructor(host, journal, meter, unreached) {
     this.host = host;
     this.journal = journal;
     this.meter = meter;
-    this.unreached = new Unreached(journal);
+    this.unreached = unreached;
+  }
+
+  /** Whether each call without a recorded result blocks. */
+  get isDry() {
+    return this.host.isDry || this.isScouting;
   }
 
   /** @param {FunctionBody} body */
@@ -173,18 +192,44 @@ export class Execution {
     return never();
   }
 
+  /** Must be called before an unreached claim pauses the run. Returns whether later branches may reach it. */
+  scout() {
+    const { unreached } = this;
+    if (this.isScouting || unreached.hasScouted) return this.isScouting;
+    const earlier = new Set(unreached.live);
+    // A branch makes its first call as soon as it begins.
+    this.isScouting = true;
+    this.isScouting = [...this.limits].filter((lift) => lift()).length > 0;
+    if (this.isScouting) this.#superviseScouting(earlier).catch((error) => this.abort(error));
+    return this.isScouting;
+  }
+
   /** Called after each change of `busy`. */
   scheduleReview() {
     if (this.#isReviewDue || (this.busy.size > 0 && this.waits.size === 0)) return;
     this.#isReviewDue = true;
     defer(() => {
       this.#isReviewDue = false;
-      if (!this.#isOver) this.#review().catch((error) => this.abort(error));
+      if (!this.#isOver && !this.isScouting) this.#review().catch((error) => this.abort(error));
     });
+  }
+
+  /** @param {Set<string>} earlier The prefixes of the branches that have begun in their turn. */
+  async #superviseScouting(earlier) {
+    const { busy, unreached } = this;
+    for (let count = 0; count < DOUBTS.looksMax && !this.#isOver; count++) {
+      await sleep(DOUBTS.interval, this.#life.signal);
+      if (unreached.claims.size === 0 || !(busy.size > 0 || this.hasExplicitKeys)) break;
+    }
+    if (this.#isOver) return;
+    // An early branch may wait for a lock of a held one.
+    for (const prefix of busy.size > 0 ? unreached.live.difference(earlier) : []) unreached.forget(prefix);
+    this.end({ type: 'scouted' });
   }
 
   /** @param {Result} result */
   #endWith(result) {
+    if (this.isScouting) return this.end({ type: 'scouted' });
     if (result.type === 'threw') return this.end({ type: 'threw', error: this.#explain(result.error) });
     const lost = this.unreached.lostSignal({ isFinal: true });
     if (lost) this.diverge(lost);
@@ -215,8 +260,8 @@ export class Execution {
     const time = this.#lingerTime();
     if (time > 0) return this.#linger(time);
     const lost = !this.host.isDry && this.unreached.lostSignal({ isFinal: false });
-    if (lost) this.diverge(lost);
-    else this.end({ type: 'parked', seen: this.journal.seen });
+    if (!lost) this.end({ type: 'parked', seen: this.journal.seen });
+    else if (!this.scout()) this.diverge(lost);
   }
 
   async #watch() {

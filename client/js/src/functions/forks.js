@@ -20,21 +20,29 @@ export function runAll(parent, { name, key, codes }, concurrency) {
     const { hasThrown } = parent;
     /** @type {Result[]} */
     const results = new Array(codes.length);
-    const { unreached } = parent.execution;
-    const laneCount = Math.floor(Math.min(concurrency, codes.length));
-    for (let position = laneCount; position < codes.length; position++)
-      unreached.setAside(prefixOf(fork, position));
+    const { execution } = parent;
     let next = 0;
     const runLane = async () => {
       while (next < codes.length) {
         const position = next++;
         const branch = branchOf(parent, fork, position, hasThrown);
-        if (position >= laneCount) unreached.takeUp(branch.prefix);
         results[position] = await branch.run(codes[position]);
         join(parent, branch);
       }
     };
-    await Promise.all(Array.from({ length: laneCount }, runLane));
+    const lanes = Array.from({ length: Math.floor(Math.min(concurrency, codes.length)) }, runLane);
+    const liftLimit = () => {
+      const { unreached } = execution;
+      const last = codes.findLastIndex((_, position) => unreached.hasClaims(prefixOf(fork, position)));
+      if (last < next || parent.isStopped) return false;
+      while (next <= last) lanes.push(runLane());
+      return true;
+    };
+    if (execution.isScouting) liftLimit();
+    execution.limits.add(liftLimit);
+    // The list may grow meanwhile.
+    for (const lane of lanes) await lane;
+    execution.limits.delete(liftLimit);
     return results.map(unwrap);
   });
 }

@@ -3,7 +3,7 @@
 
 import { nextTurn } from '../worker/turns.js';
 import { isRestart, WRITE_BYTES_MAX, WRITTEN_MAX } from './entries.js';
-import { levelsOf } from './keys.js';
+import { levelsOf, prefixOf } from './keys.js';
 import { repeatedAfterRetry } from './retried.js';
 import { bytesOf, finalError } from './values.js';
 
@@ -41,6 +41,8 @@ export class Journal {
   #waitsByBranch = new Map();
   /** By key. @type {Map<string, (entry: JournalEntry) => void>} */
   #listeners = new Map();
+  /** The prefixes of the branches with a failure or a cancel of an earlier run. @type {Set<string>} */
+  #failedEarlier = new Set();
   /** @type {QueuedWrite[]} */
   #queue = [];
   #isWriting = false;
@@ -60,6 +62,11 @@ export class Journal {
     const isRepeated = repeatedAfterRetry(earlier);
     for (const entry of earlier)
       if (this.last(entry.key) === entry && isRepeated(entry)) this.#lastByKey.delete(entry.key);
+  }
+
+  /** Whether a write is due or in flight. */
+  get isWriting() {
+    return this.#isWriting;
   }
 
   /** @param {string} key */
@@ -90,23 +97,28 @@ export class Journal {
    */
   waitsBelow(prefix) {
     const entries = this.#waitsByBranch.get(prefix) ?? [];
-    return entries.filter(({ key }) => !this.isLost(key)).map(({ number }) => number);
+    return entries.filter(({ key }) => this.racesLostBy(key).length === 0).map(({ number }) => number);
   }
 
   /**
-   * Whether a call is below a loser of a recorded race.
+   * The recorded races that have a call below a loser.
    * @param {string} key
    */
-  isLost(key) {
-    return levelsOf(key).some(({ prefix, segment, position }) => {
-      const fork = this.last(prefix + segment);
-      return (
-        position !== undefined &&
-        fork?.kind === 'race' &&
-        fork.state === 'completed' &&
-        (fork.value ?? 0) !== position
-      );
+  racesLostBy(key) {
+    return levelsOf(key).flatMap(({ prefix, segment, position }) => {
+      const fork = position === undefined ? undefined : this.last(prefix + segment);
+      return fork?.kind === 'race' && fork.state === 'completed' && (fork.value ?? 0) !== position
+        ? [fork]
+        : [];
     });
+  }
+
+  /**
+   * Whether a retry may take the winner of a recorded race further than it got before.
+   * @param {JournalEntry} race
+   */
+  mayContinue({ key, value = 0, earlier = false }) {
+    return earlier && this.#failedEarlier.has(prefixOf(key, value));
   }
 
   /**
@@ -195,12 +207,21 @@ export class Journal {
   #add(entry) {
     this.seen = entry.number;
     if (isRestart(entry)) {
-      for (const index of [this.begun, this.#lastByKey, this.#waitsByBranch, this.#listeners]) index.clear();
+      for (const index of [
+        this.begun,
+        this.#lastByKey,
+        this.#waitsByBranch,
+        this.#listeners,
+        this.#failedEarlier,
+      ])
+        index.clear();
       [this.restart, this.size] = [entry, 1];
       return;
     }
     this.size++;
     this.#lastByKey.set(entry.key, entry);
+    if (entry.earlier && (entry.state === 'failed' || entry.state === 'cancelled'))
+      for (const { prefix } of levelsOf(entry.key)) this.#failedEarlier.add(prefix);
     if (entry.state === 'started' || (entry.state === 'waiting' && ['call', 'signal'].includes(entry.kind)))
       this.begun.set(entry.key, entry.number);
     if (entry.state !== 'waiting') {

@@ -102,5 +102,7 @@ export class StepError extends TaskError {
     this.name = 'StepError';
     /** The key of the entry, such as `charge#0`. */
     this.key = key;
+    // The frames would differ between the first execution and a replay.
+    this.stack = `${this.name}: ${message}\n    at ${key}`;
   }
 }

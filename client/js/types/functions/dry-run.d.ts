@@ -9,10 +9,10 @@ import type { FunctionBody } from './flow.js';
 /**
  * The outcome is `parked` once each branch has reached a call without a result.
  * @param {FunctionBody} body
- * @param {Pick<Host, 'task' | 'sync' | 'observe'>} source
+ * @param {Pick<Host, 'task' | 'sync' | 'observe' | 'pace'>} source
  * @param {{ client?: Client, timeout?: number, signal?: AbortSignal }} [options]
  */
-export declare function dryRun(body: FunctionBody, source: Pick<Host, 'task' | 'sync' | 'observe'>, { client, timeout, signal }?: {
+export declare function dryRun(body: FunctionBody, source: Pick<Host, 'task' | 'sync' | 'observe' | 'pace'>, { client, timeout, signal }?: {
     client?: Client;
     timeout?: number;
     signal?: AbortSignal;

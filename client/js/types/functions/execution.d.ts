@@ -36,13 +36,17 @@ export type Host = {
      */
     isDry?: boolean;
     observe?: (call: ObservedCall) => void;
+    /**
+     * Resolves when a call with an explicit key may go on.
+     */
+    pace?: () => Promise<void>;
 };
 export type ObservedCall = {
     prefix: string;
     key: string;
     kind: string;
     digest?: string;
-    isKeyed: boolean;
+    position?: number;
 };
 export type Outcome = {
     type: 'returned';
@@ -60,6 +64,8 @@ export type Outcome = {
 };
 export type Ending = Outcome | {
     type: 'restarted';
+} | {
+    type: 'scouted';
 };
 /**
  * Executes a function for one attempt, and again after each `restart`.
@@ -84,12 +90,19 @@ export declare class Execution {
     hasExplicitKeys: boolean;
     /** The keys of the failures of an earlier run that the function has read. @type {string[]} */
     keptFailures: string[];
+    /** For each open fork, a function that begins its branches up to the last with claims, if any. @type {Set<() => boolean>} */
+    limits: Set<() => boolean>;
+    /** Whether branches have begun before their turn. */
+    isScouting: boolean;
     /**
      * @param {Host} host
      * @param {Journal} journal
      * @param {Meter} meter
+     * @param {Unreached} unreached
      */
-    constructor(host: Host, journal: Journal, meter: Meter);
+    constructor(host: Host, journal: Journal, meter: Meter, unreached: Unreached);
+    /** Whether each call without a recorded result blocks. */
+    get isDry(): boolean;
     /** @param {FunctionBody} body */
     run(body: FunctionBody): Promise<Ending>;
     /**
@@ -104,6 +117,8 @@ export declare class Execution {
      * @param {Doubt} doubt
      */
     diverge(doubt: Doubt): Promise<never>;
+    /** Must be called before an unreached claim pauses the run. Returns whether later branches may reach it. */
+    scout(): boolean;
     /** Called after each change of `busy`. */
     scheduleReview(): void;
 }

@@ -36,6 +36,8 @@ export declare class Journal {
     constructor(host: Pick<Host, 'sync'>, signal: AbortSignal);
     /** Reads the whole journal, and forgets the entries that a retry of the run does again. */
     load(): Promise<void>;
+    /** Whether a write is due or in flight. */
+    get isWriting(): boolean;
     /** @param {string} key */
     last(key: string): JournalEntry | undefined;
     lastEntries(): MapIterator<JournalEntry>;
@@ -51,10 +53,15 @@ export declare class Journal {
      */
     waitsBelow(prefix: string): number[];
     /**
-     * Whether a call is below a loser of a recorded race.
+     * The recorded races that have a call below a loser.
      * @param {string} key
      */
-    isLost(key: string): boolean;
+    racesLostBy(key: string): JournalEntry[];
+    /**
+     * Whether a retry may take the winner of a recorded race further than it got before.
+     * @param {JournalEntry} race
+     */
+    mayContinue({ key, value, earlier }: JournalEntry): boolean;
     /**
      * Returns the last entry of the key after the write, which the cluster may have replaced or already ended.
      * @param {Write} write

@@ -30,10 +30,16 @@ export declare class Unreached {
     #private;
     /** By key. @type {Map<string, Claim>} */
     claims: Map<string, Claim>;
-    /** Whether a claim in another branch casts no doubt, because that branch may still reach it. */
+    /** The prefixes of the branches that have begun and not ended. @type {Set<string>} */
+    live: Set<string>;
+    /** Whether a claim in another live branch casts no doubt, because that branch may wait for a lock. */
     trustsBranches: boolean;
+    /** Whether the branches behind the limits have replayed. */
+    hasScouted: boolean;
     /** @param {Journal} journal As it is before the first call. */
     constructor(journal: Journal);
+    /** Keeps for the next execution what a scouting one has reached. */
+    beginAgain(): void;
     /**
      * Notes that the code has made a recorded call.
      * @param {JournalEntry} entry
@@ -49,17 +55,21 @@ export declare class Unreached {
      * @param {string} key
      */
     begunAfter(key: string): number;
-    /** @param {string} prefix Of a branch that waits for its turn in a `map`. */
-    setAside(prefix: string): void;
-    /** @param {string} prefix Of a branch that begins. */
-    takeUp(prefix: string): void;
     /**
-     * Gives up the claims of a branch that has lost, or those of overlapping calls that an error may have ended.
+     * Whether the journal has claims in or below a branch.
      * @param {string} prefix
      */
-    forget(prefix: string, { keyedOnly }?: {
-        keyedOnly?: boolean | undefined;
-    }): void;
+    hasClaims(prefix: string): boolean;
+    /**
+     * Gives up the claims of a branch that has lost a race, or may wait for a lock.
+     * @param {string} prefix
+     */
+    forget(prefix: string): void;
+    /**
+     * Notes an error that may have ended the overlapping calls of a branch.
+     * @param {string} prefix
+     */
+    excuseOverlaps(prefix: string): void;
     /**
      * Notes a new wait or step with effects, and returns the doubt about it.
      * @param {string} key

@@ -41,6 +41,7 @@ export declare function misuse(message: string): TaskError;
 export declare class StepError extends TaskError {
     /** The key of the entry, such as `charge#0`. */
     key: string;
+    stack: string;
     /**
      * @param {string} key
      * @param {{ code: string, message: string }} failure

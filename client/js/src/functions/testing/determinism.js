@@ -1,6 +1,7 @@
 // Compares the executions of a function with dry replays of its journal.
 
 import { describeFailure } from '../../worker/protocol.js';
+import { nextTurn } from '../../worker/turns.js';
 import { sortedJson } from '../digest.js';
 import { dryRun } from '../dry-run.js';
 import { levelsOf } from '../keys.js';
@@ -76,6 +77,25 @@ export class Determinism {
     // An entry that has arrived meanwhile would take the replay further.
     if (outcome.type !== 'parked' || outcome.seen === this.#subject.journal.length)
       await this.atRest(outcome);
+    if (outcome.type !== 'parked') await this.#reverse(outcome);
+  }
+
+  /**
+   * Lets the last of overlapping calls end first. Any other replay ends them in the order in which they begin.
+   * @param {Outcome} outcome
+   */
+  async #reverse(outcome) {
+    const { body, journal, task, client } = this.#subject;
+    const keyed = journal.entries.filter(({ key }) => key.includes(']'));
+    // A failure may keep overlapping calls from beginning, so their order could matter in correct code.
+    if (keyed.length === 0 || keyed.some(({ error }) => error)) return;
+    /** @type {Host['sync']} */
+    const sync = async ({ after }) => journal.read(after, journal.length);
+    const replayed = await dryRun(body, { task: task(), sync, pace: lastFirst() }, { client });
+    if (textOf(outcome) === textOf(replayed)) return;
+    const [first, second] = [outcome, replayed].map((each) => textOf(each).slice(0, SHOWN_LENGTH_MAX));
+    const difference = `the function ${first}, but a replay whose overlapping calls ended in another order ${second}`;
+    fail(difference, 'to take the first result, use `flow.race`');
   }
 
   /**
@@ -128,16 +148,10 @@ export class Determinism {
   #trace() {
     /** @type {Set<string>} */
     const keys = new Set();
-    /** @type {Map<string, number>} */
-    const counts = new Map();
     const observe = (/** @type {ObservedCall} */ call) => {
-      const { prefix, key, isKeyed } = call;
+      const { prefix, key, position } = call;
       keys.add(key);
-      if (!isKeyed) {
-        const count = counts.get(prefix) ?? 0;
-        counts.set(prefix, count + 1);
-        this.#compare(`${prefix}${count}`, call);
-      }
+      if (position !== undefined) this.#compare(`${prefix}${position}`, call);
       this.#compare(key, call);
     };
     return { keys, observe };
@@ -162,6 +176,22 @@ export function isNotDeterministic(error) {
   return error?.code === 'NOT_DETERMINISTIC';
 }
 
+/** A `pace` that lets one call go on in each turn, the latest first. */
+function lastFirst() {
+  /** @type {(() => void)[]} */
+  const held = [];
+  return async () => {
+    /** @type {PromiseWithResolvers<void>} */
+    const { promise, resolve } = Promise.withResolvers();
+    if (held.push(resolve) === 1)
+      do {
+        await nextTurn();
+        held.pop()?.();
+      } while (held.length > 0);
+    await promise;
+  };
+}
+
 /** @param {Outcome} outcome */
 function textOf(outcome) {
   if (outcome.type === 'returned') return `returned ${sortedJson(throughJson(outcome.value, 'the result'))}`;
@@ -173,9 +203,9 @@ function textOf(outcome) {
 
 /**
  * @param {string} difference
+ * @param {string} [remedy]
  * @returns {never}
  */
-function fail(difference) {
-  const remedy = 'read clocks, random numbers and outside data only in steps';
+function fail(difference, remedy = 'read clocks, random numbers and outside data only in steps') {
   throw finalError('NOT_DETERMINISTIC', `${difference}: ${remedy}`);
 }

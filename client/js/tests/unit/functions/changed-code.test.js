@@ -18,14 +18,18 @@ const broken = () => Promise.reject(new TaskError('BROKEN', 'as planned', { retr
 
 /**
  * A word is a call: `pay!` has effects, `go?` is a signal, `nap~` a sleep, `child>` a call, and `pay!a` has a key.
- * A list is a sequence, and an object is a fork with a program for each branch.
+ * `check*` fails, and is caught. `flaky` fails the first time. A list is a sequence, and an object is a fork with a
+ * program for each branch.
  */
-function version(program, done = []) {
+function version(program, done = [], fork = undefined) {
   function call(flow, word) {
     const [, name, mark, key] = word.match(/^(\w+)(\W)?(\w+)?$/);
     if (word === 'restart') return flow.restart({});
+    if (word === 'flaky')
+      return flow.step(name, () => (done.push(word) > done.indexOf(word) + 1 ? null : broken()));
     if (mark === '?') return flow.signal(name, { key });
     if (mark === '~') return flow.sleep(name, '1h');
+    if (mark === '*') return flow.step(name, broken, { key }).catch(nothing);
     if (mark === '>') return flow.call(name);
     return flow.step(name, () => void done.push(word), { effects: mark === '!', key });
   }
@@ -36,8 +40,8 @@ function version(program, done = []) {
       const [[name, parts]] = Object.entries(part);
       const bodies = parts.map((each) => (branch) => run(branch, each));
       if (name === 'gather') await Promise.all(bodies.map((body) => body(flow)));
-      else if (name === 'race') await flow.race(name, bodies);
-      else await flow.map(name, parts, run, { concurrency: name === 'queue' ? 1 : undefined });
+      else if (name.startsWith('race')) await flow.race('race', bodies, { key: name.split(':')[1] });
+      else await flow.map(fork ?? name, parts, run, { concurrency: name === 'queue' ? 1 : undefined });
     }
   }
   return defineFunction('tested', (_, flow) => run(flow, program), { calls: { child: {} } });
@@ -54,25 +58,29 @@ function checked({ entries }, { body }) {
   return dryRun(body, { task: {}, sync: async () => ({ entries, length: entries.length }) });
 }
 
+/** Executes a function without the checks of the kit. */
+function attempt(journal, body, spend = undefined) {
+  const context = detachedContext({ signal: new AbortController().signal });
+  const sync = (request, signal) => journal.sync(request, signal);
+  const draining = AbortSignal.abort();
+  return execute({ task: {}, context, hasEntries: true, sync, spend, draining }, (_, flow) => body(flow));
+}
+
+const newJournal = () => new MemoryJournal({ now: 0, calls: [] });
+
 /** Executes a function, and again with the first entries of its journal. Returns the second outcome. */
 async function interrupted(body, length, between = nothing) {
-  const [whole, part] = [0, 1].map(() => new MemoryJournal({ now: 0, calls: [] }));
+  const [whole, part] = [newJournal(), newJournal()];
   let costUsd = 0;
-  const attempt = (journal) => {
-    const context = detachedContext({ signal: new AbortController().signal });
-    const sync = (request, signal) => journal.sync(request, signal);
-    const spend = async (total) => {
-      costUsd = Math.max(costUsd, total);
-      return { stepUsd: costUsd, budgets: [] };
-    };
-    const draining = AbortSignal.abort();
-    return execute({ task: {}, context, hasEntries: true, sync, spend, draining }, (_, flow) => body(flow));
+  const spend = async (total) => {
+    costUsd = Math.max(costUsd, total);
+    return { stepUsd: costUsd, budgets: [] };
   };
-  await attempt(whole);
+  await attempt(whole, body, spend);
   Object.assign(part, { entries: whole.entries.slice(0, length), length });
   costUsd = 0;
   between();
-  return { ...(await attempt(part)), costUsd };
+  return { ...(await attempt(part, body, spend)), costUsd };
 }
 
 describe('a changed key pauses the run before it writes, and a rollback continues', BOUNDED, () => {
@@ -86,6 +94,12 @@ describe('a changed key pauses the run before it writes, and a rollback continue
     ['pay! log end?', ['log', { all: ['pay!'] }, 'end?'], 'pay#0 all#0/0/pay#0'],
     ['child> end?', [{ all: ['child>'] }, 'end?'], 'child#0 all#0/0/child#0'],
     ['pay! end?', 'pay!a end?', 'pay#0 pay[a]'],
+    ['pay!a end?', 'pay!b end?', 'pay[a] pay[b]'],
+    [{ all: ['pay!', 'end?'] }, { all: ['', 'bill! end?'] }, 'all#0/0/pay#0 all#0/1/bill#0'],
+    [{ all: ['pay!a', 'end?'] }, { all: ['', 'bill!a end?'] }, 'all#0/0/pay[a] all#0/1/bill[a]'],
+    [{ queue: ['', 'pay! end?'] }, { queue: ['pay!', 'end?'] }, 'queue#0/1/pay#0 queue#0/0/pay#0'],
+    [{ queue: ['', 'end?'] }, { queue: ['end?', ''] }, 'queue#0/1/end#0 queue#0/0/end#0'],
+    [{ gather: ['pay!a end?a', 'check*b'] }, { gather: ['check*b', 'log!a end?a'] }, 'pay[a] log[a]'],
     [
       { gather: ['look!b log!b', 'pay!a end?a'] },
       { gather: ['look!b log!b', 'bill!a end?a'] },
@@ -99,6 +113,22 @@ describe('a changed key pauses the run before it writes, and a rollback continue
     [{ all: ['', 'nap~', 'end?'] }, { all: ['end?', 'nap~'] }, 'all#0/2/end#0 all#0/0/end#0'],
     ['end?a', 'end?b', 'end[a] end[b]'],
     [[{ race: ['log', 'nap~'] }, 'end?'], [{ race: ['nap~', 'log'] }, 'end?'], 'race#0 race#0/0/nap#0'],
+    [
+      [{ 'race:x': ['log', 'nap~'] }, 'end?'],
+      [{ 'race:x': ['nap~', 'log'] }, 'end?'],
+      'race[x] race[x]/0/nap#0',
+    ],
+    [
+      [{ race: ['pay! nap~', 'log log'] }, 'end?'],
+      [{ race: ['log log', 'pay! nap~'] }, 'end?'],
+      'race#0/0/pay#0 race#0/1/pay#0',
+    ],
+    [
+      [{ all: ['pay!', 'log log log'] }, 'end?'],
+      [{ all: ['', 'log log log'] }, 'bill! end?'],
+      'all#0/0/pay#0 bill#0',
+    ],
+    [{ all: ['pay!a look!b', 'end?'] }, { all: ['look!b', 'bill!a end?'] }, 'all#0/0/pay[a] all#0/1/bill[a]'],
   ]) {
     it(keys.replace(' ', ' becomes '), async () => {
       const done = [];
@@ -127,6 +157,8 @@ describe('a removed step that the code has passed is ignored', BOUNDED, () => {
     ['pay!a end?a', 'end?a ship!a', 'pay!a ship!a'],
     [{ all: ['pay! end?', 'pay! nap~'] }, { all: ['end? ship!', 'nap~'] }, 'pay! pay! ship!'],
     [{ all: ['end?', 'nap~'] }, { all: ['check end?', 'nap~'] }, 'check'],
+    [{ all: ['pay!a', 'end?'] }, { all: ['', 'end? ship!b'] }, 'pay!a ship!b'],
+    [[{ all: ['pay! log', 'log'] }, 'end?'], [{ all: ['log', 'log'] }, 'end? ship!'], 'log log pay! ship!'],
     [
       [{ race: ['pay! nap~', 'log log'] }, 'end?'],
       [{ race: ['', 'log log'] }, 'pay! end?'],
@@ -157,6 +189,50 @@ describe('changed code', BOUNDED, () => {
     assert.deepEqual([test.status, done], ['paused', ['pay!', 'check', 'check']]);
   });
 
+  it('a step added behind a fork does not hide an effect in it', async () => {
+    const done = [];
+    const test = await started([{ all: ['pay!', 'log log log'] }, 'end?'], done);
+    for (let count = 0; count < 2; count++) {
+      test.deploy(version([{ all: ['', 'log log log'] }, 'check bill! end?'], done));
+      if (count === 0) test.signal('end');
+      await test.run();
+      assert.deepEqual([test.status, done.at(-1)], ['paused', 'check']);
+    }
+  });
+
+  it('a retry keeps the effects of a loser if the winner has not failed', async () => {
+    const done = [];
+    const test = await started([{ race: ['pay! nap~', 'log log'] }, 'flaky'], done);
+    test.retry();
+    test.deploy(version({ race: ['log log', 'pay! nap~'] }, done));
+    await assert.rejects(test.result(), { message: /^race#0\/0\/pay#0 has had its effects in a loser/ });
+  });
+
+  it('a branch that never continues does not keep a moved effect from pausing', async () => {
+    const body = (position) => (flow) =>
+      flow.map('each', [0, 1, 2], async (branch, item) => {
+        if (item === position) await branch.step('pay', nothing, { effects: true });
+        else if (item === 2 && position) await new Promise(nothing);
+      });
+    const journal = newJournal();
+    await attempt(journal, body(0));
+    assert.equal((await attempt(journal, body(1))).key, 'each#0/0/pay#0');
+  });
+
+  it('a signal in a branch that has not begun is not lost', async () => {
+    const parts = ['nap~ paid?', 'paid?'];
+    const test = await started({ each: parts });
+    test.signal('paid');
+    await test.run();
+    test.deploy(version({ queue: parts }, [], 'each'));
+    await test.advance('1h');
+    const journal = Object.assign(newJournal(), { entries: test.entries, length: test.entries.length });
+    const { body } = version({ queue: parts }, [], 'each');
+    assert.equal((await attempt(journal, (flow) => body({}, flow))).type, 'parked');
+    test.signal('paid');
+    await test.result();
+  });
+
   for (const ending of ['', 'restart']) {
     it(`a function does not ${ending || 'return'} with a signal that it has not had`, async () => {
       const test = await started('item? item? item?');
@@ -170,12 +246,15 @@ describe('changed code', BOUNDED, () => {
     });
   }
 
-  it('a wait that has moved out of a later branch is found when that has had its turn', async () => {
-    const test = await started({ queue: ['', 'go?'] });
-    test.deploy(version([{ queue: ['go?', ''] }, 'end?']));
-    test.signal('go');
-    test.signal('go');
-    await assert.rejects(test.result(), { message: /^queue#0\/1\/go#0 is no longer reached/ });
+  it('branches behind a lowered limit begin no work before their turn', async () => {
+    const [done, parts] = [[], ['pay! nap~ mail! end?', 'pay! nap~ ship!']];
+    const test = await started({ each: parts }, done);
+    test.deploy(version({ queue: parts }, done, 'each'));
+    await test.advance('1h');
+    assert.deepEqual(done, ['pay!', 'pay!', 'mail!']);
+    test.signal('end');
+    await test.result();
+    assert.deepEqual(done.slice(3), ['ship!']);
   });
 
   it('a wait that has timed out needs its time limit', async () => {
@@ -202,21 +281,123 @@ describe('unchanged code', BOUNDED, () => {
     assert.deepEqual(done, [1, 2, 0]);
   });
 
-  for (const hasForks of [true, false]) {
-    it(`${hasForks ? 'branches' : 'calls with keys'} may get a lock in another order`, async () => {
+  for (const [isRetried, hasLock] of [false, true].flatMap((one) => [
+    [one, false],
+    [one, true],
+  ])) {
+    const place = `${isRetried ? 'a retry' : 'a replay'}${hasLock ? ' with a lock' : ''}`;
+    it(`branches behind a limit keep their order in ${place}`, async () => {
+      const [done, journal] = [[], newJournal()];
+      let [isBroken, executions] = [isRetried, 0];
+      const charge = (item) => (isBroken && item === 0 ? broken() : done.push(item));
+      async function body(flow) {
+        executions++;
+        const order = [];
+        let lock = Promise.resolve();
+        async function pay(branch, item) {
+          if (item === 0) await branch.all('look', [(one) => one.step('look', nothing)]);
+          await branch.step('pay', charge, [item], { effects: true });
+          await branch.step('ship', nothing, { effects: true });
+          order.push(item);
+        }
+        function locked(branch, item) {
+          lock = lock.catch(nothing).then(() => pay(branch, item));
+          return lock;
+        }
+        await flow.map('each', [0, 1, 2], hasLock ? locked : pay, { concurrency: 1 });
+        await flow.signal('end');
+        return order;
+      }
+      if (isRetried) {
+        assert.equal((await attempt(journal, body)).type, 'threw');
+        isBroken = false;
+        journal.retry();
+      }
+      assert.equal((await attempt(journal, body)).type, 'parked');
+      journal.signal('end', null);
+      assert.deepEqual(
+        [(await attempt(journal, body)).value, done.sort()],
+        [
+          [0, 1, 2],
+          [0, 1, 2],
+        ],
+      );
+      // Only the retry needs an execution that scouts.
+      assert.equal(executions, isRetried ? 4 : 2);
+    });
+  }
+
+  it('a retry pauses if it changes the arguments of a later branch', async () => {
+    let isBroken = true;
+    const add = (before, item) => (isBroken && item === 1 ? broken() : before + item);
+    function body(flow) {
+      let total = 0;
+      async function pay(branch, item) {
+        total = await branch.step('pay', add, [total, item], { effects: true });
+      }
+      return flow.map('each', [1, 2], pay, { concurrency: 1 });
+    }
+    const journal = newJournal();
+    await attempt(journal, body);
+    isBroken = false;
+    journal.retry();
+    assert.match(
+      (await attempt(journal, body)).message,
+      /^each#0\/1\/pay#0 was recorded with other arguments/,
+    );
+  });
+
+  it('a retried winner may do what a loser has done', async () => {
+    const done = [];
+    const test = await started({ race: ['pay! nap~', 'log log flaky pay!'] }, done);
+    test.retry();
+    await test.result();
+    assert.equal(done.filter((word) => word === 'pay!').length, 2);
+  });
+
+  it('a failure has the same stack in each execution', async () => {
+    const test = testOf(async (_, flow) => {
+      const { stack } = await flow.step('check', broken).catch((error) => error);
+      return flow.step('report', (text) => text, [stack]);
+    });
+    assert.equal(await test.result(), 'StepError: as planned\n    at check#0');
+  });
+
+  for (const takesFirst of [false, true]) {
+    it(`the kit ${takesFirst ? 'refuses `Promise.race`' : 'accepts `Promise.all`'} over calls`, async () => {
+      const test = testOf(async (_, flow) => {
+        const steps = ['a', 'b'].map((key) => flow.step('look', () => key, { key }));
+        const [first, all] = await Promise.all([Promise.race(steps), Promise.all(steps)]);
+        await flow.sleep('nap', '1h');
+        return takesFirst ? first : all;
+      });
+      if (takesFirst)
+        await assert.rejects(test.result(), { code: 'NOT_DETERMINISTIC', message: /use `flow.race`/ });
+      else assert.deepEqual(await test.result(), ['a', 'b']);
+    });
+  }
+
+  for (const [hasForks, hasArguments, expected, name] of [
+    [true, false, ['returned', [1, 0]], 'branches may get a lock in another order'],
+    [false, true, ['returned', [1, 0]], 'calls with keys may get a lock in another order'],
+    [false, false, ['diverged', [1]], 'equal calls behind a lock look like a new key'],
+  ]) {
+    it(name, async () => {
       const [done, order] = [[], [1, 0]];
       function body(root) {
         let lock = Promise.resolve();
         async function pay(flow, item) {
           await sleep(5 * order.indexOf(item));
           const options = { effects: true, key: hasForks ? undefined : `${item}` };
-          lock = lock.then(() => flow.step('pay', () => done.push(item), options));
+          lock = lock.then(() =>
+            flow.step('pay', () => done.push(item), hasArguments ? [item] : [], options),
+          );
           await lock;
         }
         return hasForks ? root.map('each', [0, 1], pay) : Promise.all([pay(root, 0), pay(root, 1)]);
       }
       const { type } = await interrupted(body, 2, () => [done.pop(), order.reverse()]);
-      assert.deepEqual([type, done], ['returned', [1, 0]]);
+      assert.deepEqual([type, done], expected);
     });
   }
 
