@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending, ready};
-use parking_lot::Mutex;
 
-use super::engine::{Exit, Host, execute};
+use super::engine::{Exit, Host, Place, execute};
 use super::{Body, Function, Untyped};
 use crate::wire::journal::{JournalPage, SyncJournal};
 use crate::wire::session::TaskOrder;
@@ -73,7 +72,7 @@ async fn check_task(function: &Untyped, client: &Client, id: &str) -> Result<Opt
     let task = client.tasks().get(id).await?;
     let mut order = order(&function.name, task.payload.unwrap_or_default());
     (order.task_id, order.run_id, order.step_id) = (task.id.clone(), task.run_id.clone(), task.step_id);
-    let replayed = AssertUnwindSafe(replay(&function.body, order, journal, |_, _, _| {})).catch_unwind();
+    let replayed = AssertUnwindSafe(replay(&function.body, order, journal, |_, _| {})).catch_unwind();
     let (key, message) = match tokio::time::timeout(REPLAY_TIMEOUT, replayed).await {
         Ok(Ok(Exit::Diverged { key, message })) => (key, message),
         Ok(Ok(_)) => return Ok(None),
@@ -105,19 +104,19 @@ pub(super) async fn replay(
     body: &Body,
     order: TaskOrder,
     journal: JournalPage,
-    trace: impl Fn(u32, &str, Option<(&str, &str)>) + Send + Sync + 'static,
+    trace: impl Fn(Place<'_>, Option<(&str, &str)>) + Send + Sync + 'static,
 ) -> Exit {
     let (input, length) = (order.payload.clone(), journal.length);
     let (ctx, _stop) = TaskCtx::detached(order);
-    let host = Recording { journal: Mutex::new(Some(journal)), trace: Box::new(trace) };
+    let host = Recording { journal, trace: Box::new(trace) };
     execute(body, Box::new(host), ctx, input, length).await
 }
 
-type Trace = Box<dyn Fn(u32, &str, Option<(&str, &str)>) + Send + Sync>;
+type Trace = Box<dyn Fn(Place<'_>, Option<(&str, &str)>) + Send + Sync>;
 
-/// Answers the first read with the whole journal.
+/// Answers a read from the beginning with the whole journal.
 struct Recording {
-    journal: Mutex<Option<JournalPage>>,
+    journal: JournalPage,
     trace: Trace,
 }
 
@@ -126,10 +125,11 @@ impl Host for Recording {
         true
     }
 
-    fn sync(&self, _: SyncJournal) -> BoxFuture<'_, Result<JournalPage, TaskError>> {
-        match self.journal.lock().take() {
-            Some(journal) => ready(Ok(journal)).boxed(),
-            None => pending().boxed(),
+    fn sync(&self, request: SyncJournal) -> BoxFuture<'_, Result<JournalPage, TaskError>> {
+        if request.after < self.journal.length {
+            ready(Ok(self.journal.clone())).boxed()
+        } else {
+            pending().boxed()
         }
     }
 
@@ -145,7 +145,7 @@ impl Host for Recording {
         ready(()).boxed()
     }
 
-    fn trace(&self, restart: u32, branch: &str, call: Option<(&str, &str)>) {
-        (self.trace)(restart, branch, call);
+    fn trace(&self, place: Place<'_>, call: Option<(&str, &str)>) {
+        (self.trace)(place, call);
     }
 }

@@ -17,6 +17,8 @@
 //! - The function gets only values from answers, so its first execution sees what a replay sees.
 //! - At most one write is in flight, and it begins only when the journal has been read to its end.
 //! - A call finds its entry by hash, so its cost does not grow with the journal.
+//! - A branch that begins before its turn in a `map` may see other variables. So an execution that *scouts*, by lifting
+//!   the limits, writes nothing and has no result. Only the claims that it has reached count for the next one.
 //!
 //! The engine assumes that code outside steps is deterministic, which the test kit checks, and that each call is awaited
 //! to its end, which [`Flow`] checks.
@@ -31,6 +33,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
+use super::flow::{DOUBT_INTERVAL, DOUBT_LOOKS_MAX};
 use super::replay::Replay;
 use super::{Body, Flow};
 use crate::wire::journal::{JournalPage, SyncJournal};
@@ -65,9 +68,18 @@ pub(super) trait Host: Send + Sync {
         false
     }
 
-    /// Observes the key and digest of each call of a branch, and then its end as `None`. `restart` is the number of the
-    /// last `restart` entry, or 0.
-    fn trace(&self, _restart: u32, _branch: &str, _call: Option<(&str, &str)>) {}
+    /// Observes the key and digest of each call of a branch, and then its end as `None`.
+    fn trace(&self, _place: Place<'_>, _call: Option<(&str, &str)>) {}
+}
+
+/// Where a call is in an execution.
+#[derive(Clone, Copy)]
+pub(super) struct Place<'a> {
+    /// The number of the last `restart` entry, or 0.
+    pub(super) restart: u32,
+    pub(super) branch: &'a str,
+    /// How many calls the branch has made before.
+    pub(super) position: usize,
 }
 
 /// How an execution has ended.
@@ -108,15 +120,21 @@ pub(super) async fn execute(
     engine.replay.lock().length = length;
     let mut link =
         Link { engine: &engine, write: None, read: None, was_read_empty: false, has_lingered: false };
-    if let Err(error) = poll_fn(|context| link.poll_to_end(context)).await {
-        return Exit::Aborted(error);
-    }
-    let mut restart = 0;
+    let (mut restart, mut has_scouted) = (0, false);
     loop {
-        if let Some(newer) = engine.replay.lock().restart.take() {
-            (restart, input) = newer;
+        if let Err(error) = poll_fn(|context| link.poll_to_end(context)).await {
+            return Exit::Aborted(error);
         }
-        engine.replay.lock().begin_execution();
+        let is_new = match engine.replay.lock().restart.take() {
+            Some(newer) if newer.0 > restart => {
+                (restart, input) = newer;
+                true
+            }
+            _ => !has_scouted,
+        };
+        if is_new {
+            engine.replay.lock().find_claims();
+        }
         let mut function = match body(Flow::root(engine.clone(), restart), &input) {
             Ok(function) => function,
             Err(error) if engine.replay.lock().read == 0 => return Exit::Returned(Err(error)),
@@ -133,7 +151,7 @@ pub(super) async fn execute(
                 }
                 match ready!(link.poll(context)) {
                     Progress::Read => {}
-                    Progress::Restarted => return Poll::Ready(None),
+                    Progress::Restarted | Progress::Scouts => return Poll::Ready(None),
                     Progress::Ended(exit) => return Poll::Ready(Some(exit)),
                 }
             }
@@ -141,7 +159,27 @@ pub(super) async fn execute(
         if let Some(exit) = exit.await {
             return exit;
         }
+        has_scouted = engine.replay.lock().is_scouting;
+        if has_scouted {
+            if let Some(exit) = scout(&engine, function).await {
+                return exit;
+            }
+            link.read = None;
+            engine.replay.lock().rewind();
+        }
     }
+}
+
+/// Lets the branches replay as far as they can. Returns a divergence that one of them has found.
+async fn scout(engine: &Engine, mut function: BoxFuture<'_, Result<Raw, TaskError>>) -> Option<Exit> {
+    let idle = poll_fn(|context| {
+        let is_over = function.poll_unpin(context).is_ready() || engine.replay.lock().is_idle();
+        if is_over { Poll::Ready(()) } else { Poll::Pending }
+    });
+    if tokio::time::timeout(DOUBT_INTERVAL * DOUBT_LOOKS_MAX, idle).await.is_err() {
+        engine.replay.lock().trust_early_branches();
+    }
+    engine.replay.lock().halt.take().filter(|exit| !matches!(exit, Exit::Stopped))
 }
 
 type Answer<'a> = BoxFuture<'a, Result<JournalPage, TaskError>>;
@@ -169,6 +207,7 @@ enum Purpose {
 enum Progress {
     Read,
     Restarted,
+    Scouts,
     Ended(Exit),
 }
 
@@ -217,13 +256,18 @@ impl Link<'_> {
         if !request.entries.is_empty() {
             request.after = replay.read;
             self.write = Some(engine.host.sync(request));
+        } else if replay.is_scouting {
+            return Some(Progress::Scouts);
         } else if replay.is_idle() {
             if let Some(exit) = replay.halt.take().or(engine.ctx.is_cancelled().then_some(Exit::Stopped)) {
                 return Some(Progress::Ended(exit));
             }
             let Some(length) = self.linger(&replay) else {
-                let parked = Exit::Parked { seen: replay.read };
-                return Some(Progress::Ended(replay.lost_signal(false).unwrap_or(parked)));
+                return Some(match replay.lost_signal(false) {
+                    None => Progress::Ended(Exit::Parked { seen: replay.read }),
+                    Some(_) if replay.scout() => Progress::Scouts,
+                    Some(divergence) => Progress::Ended(divergence),
+                });
             };
             self.begin_read(Purpose::Linger(length), replay.read);
         } else if replay.has_open_waits() {

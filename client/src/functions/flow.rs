@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::engine::{Engine, Exit};
+use super::engine::{Engine, Exit, Place};
 use super::keys::{Keys, digest};
 use super::misused;
 use super::replay::{Awaited, Waiter};
@@ -18,8 +18,8 @@ use crate::wire::{Raw, codes};
 use crate::{TaskCtx, TaskError, json};
 
 /// New work that is in doubt looks again at this interval, and gives code outside calls 5 s to reach the recorded call.
-const DOUBT_INTERVAL: Duration = Duration::from_millis(50);
-const DOUBT_LOOKS_MAX: u32 = 100;
+pub(super) const DOUBT_INTERVAL: Duration = Duration::from_millis(50);
+pub(super) const DOUBT_LOOKS_MAX: u32 = 100;
 
 /// Records the steps and waits of a [`Function`](super::Function), or of one of its branches.
 ///
@@ -39,6 +39,7 @@ pub struct Flow {
     pub(super) has_seen_cancel: bool,
     /// The key of the call that has begun and not ended.
     pub(super) open_call: Option<String>,
+    call_count: usize,
 }
 
 /// What must hold before a call begins new work.
@@ -176,7 +177,7 @@ impl Flow {
 
     pub(super) fn root(engine: Arc<Engine>, restart: u32) -> Self {
         let keys = Keys::below(String::new());
-        Self { engine, keys, restart, last_result: 0, has_seen_cancel: false, open_call: None }
+        Self { engine, keys, restart, last_result: 0, has_seen_cancel: false, open_call: None, call_count: 0 }
     }
 
     pub(super) fn branch(&self, fork: &str, position: &str) -> Self {
@@ -193,7 +194,7 @@ impl Flow {
     ) -> Result<String, TaskError> {
         self.check_open_call();
         let key = self.keys.next(name, explicit)?;
-        self.engine.host.trace(self.restart, &self.keys.prefix, Some((&key, digest)));
+        self.trace(Some((&key, digest)));
         self.open_call = Some(key.clone());
         Ok(key)
     }
@@ -201,7 +202,15 @@ impl Flow {
     /// Must be called when the branch has ended.
     pub(super) fn check_last_call(&mut self) {
         self.check_open_call();
-        self.engine.host.trace(self.restart, &self.keys.prefix, None);
+        self.trace(None);
+    }
+
+    fn trace(&mut self, call: Option<(&str, &str)>) {
+        if !self.engine.replay.lock().is_scouting {
+            let place = Place { restart: self.restart, branch: &self.keys.prefix, position: self.call_count };
+            self.engine.host.trace(place, call);
+        }
+        self.call_count += 1;
     }
 
     /// A replay would not drop the call at the same moment, and could take another path.
@@ -305,11 +314,17 @@ impl Flow {
         let mut replay = self.engine.replay.lock();
         let is_stopping = replay.stopping.is_some();
         let Some(doubt) = replay.unreached.doubt(is_stopping) else { return false };
-        if !doubt.may_end || !(replay.is_working() || replay.strays()) {
-            replay.halt_with(doubt.divergence);
+        if replay.is_scouting {
             return false;
         }
-        *stray_count = if replay.strays() { *stray_count + 1 } else { 0 };
+        let strays = replay.strays() && !replay.unreached.trusts_branches;
+        if !doubt.may_end || !(replay.is_working() || strays) {
+            if !replay.scout() {
+                replay.halt_with(doubt.divergence);
+            }
+            return false;
+        }
+        *stray_count = if strays { *stray_count + 1 } else { 0 };
         replay.unreached.trusts_branches |= *stray_count > DOUBT_LOOKS_MAX;
         true
     }

@@ -191,7 +191,6 @@ impl Fork<'_> {
         parent.recorded(&key, &EntryKind::from("all"), "").await;
         let mut running =
             Running::new(parent, &key, &keys, branches.into_iter().enumerate().collect(), limit);
-        running.set_aside_beyond_limit();
         poll_fn(|context| running.poll_until(context, |running| running.active.is_empty())).await;
         let mut ended = running.into_ended();
         ended.sort_by_key(|branch| branch.position);
@@ -266,6 +265,8 @@ struct Running<'a, 'p> {
     limit: usize,
     unstarted: std::vec::IntoIter<(usize, Branch<'a>)>,
     active: HashMap<usize, (Waker, BranchWork<'a>)>,
+    /// How many unstarted branches there are up to the last one with claims.
+    held_back_count: usize,
     ended: Vec<Ended>,
     woken: Arc<Woken>,
     /// This fork's share of `Replay::extra_branch_count`.
@@ -296,30 +297,27 @@ impl<'a, 'p> Running<'a, 'p> {
         limit: usize,
     ) -> Self {
         let (active, ended, woken) = Default::default();
-        Self {
+        let (count, unstarted) = (branches.len(), branches.into_iter());
+        let mut running = Self {
             parent,
             fork,
             keys,
             limit,
-            unstarted: branches.into_iter(),
+            unstarted,
             active,
+            held_back_count: 0,
             ended,
             woken,
             extra_count: 0,
-        }
+        };
+        let has_claims =
+            |position: &usize| parent.engine.replay.lock().unreached.has_claims(&running.prefix(*position));
+        running.held_back_count = (limit..count).rfind(has_claims).map_or(0, |last| last + 1);
+        running
     }
 
-    fn set_aside_beyond_limit(&self) {
-        self.unstarted
-            .as_slice()
-            .iter()
-            .skip(self.limit)
-            .for_each(|(position, _)| self.set_aside(*position, true));
-    }
-
-    fn set_aside(&self, position: usize, is_aside: bool) {
-        let prefix = format!("{}/{}/", self.fork, self.segment(position));
-        self.parent.engine.replay.lock().unreached.set_aside(&prefix, is_aside);
+    fn prefix(&self, position: usize) -> String {
+        format!("{}/{}/", self.fork, self.segment(position))
     }
 
     fn segment(&self, position: usize) -> String {
@@ -330,16 +328,21 @@ impl<'a, 'p> Running<'a, 'p> {
         self.woken.fork.register(context.waker());
         let woken = std::mem::take(&mut *self.woken.positions.lock());
         woken.into_iter().for_each(|position| self.poll_branch(position));
-        while self.active.len() < self.limit
+        let (replay, was_holding_back) = (&self.parent.engine.replay, self.held_back_count > 0);
+        while (self.active.len() < self.limit || (self.held_back_count > 0 && replay.lock().is_scouting))
             && let Some((position, branch)) = self.unstarted.next()
         {
-            if position >= self.limit {
-                self.set_aside(position, false);
-            }
-            let segment = self.segment(position);
+            self.held_back_count = self.held_back_count.saturating_sub(1);
+            let flow = self.parent.branch(self.fork, &self.segment(position));
             let waker = Waker::from(Arc::new(BranchWaker(position, self.woken.clone())));
-            self.active.insert(position, (waker, branch(self.parent.branch(self.fork, &segment))));
+            self.active.insert(position, (waker, branch(flow)));
+            replay.lock().unreached.set_live(&self.prefix(position), true);
             self.poll_branch(position);
+        }
+        if self.held_back_count > 0 {
+            replay.lock().limits.insert(self.fork.to_owned(), context.waker().clone());
+        } else if was_holding_back {
+            replay.lock().limits.remove(self.fork);
         }
         self.set_extra_count(self.active.len().saturating_sub(1));
         if is_done(self) { Poll::Ready(()) } else { Poll::Pending }
@@ -349,6 +352,7 @@ impl<'a, 'p> Running<'a, 'p> {
         let Some((waker, branch)) = self.active.get_mut(&position) else { return };
         if let Poll::Ready((mut flow, result)) = branch.poll_unpin(&mut Context::from_waker(waker)) {
             self.active.remove(&position);
+            self.parent.engine.replay.lock().unreached.set_live(&self.prefix(position), false);
             flow.check_last_call();
             let Flow { last_result, has_seen_cancel, .. } = flow;
             self.ended.push(Ended { position, last_result, has_seen_cancel, result });
@@ -370,5 +374,6 @@ impl<'a, 'p> Running<'a, 'p> {
 impl Drop for Running<'_, '_> {
     fn drop(&mut self) {
         self.set_extra_count(0);
+        self.parent.engine.replay.lock().limits.remove(self.fork);
     }
 }

@@ -43,6 +43,10 @@ pub(super) struct Replay {
     /// The branches that execute the code of a step.
     pub(super) step_count: usize,
     pub(super) unreached: Unreached,
+    /// The forks whose limit holds back a branch with claims, by their keys.
+    pub(super) limits: HashMap<String, Waker>,
+    /// Whether the limits are lifted. The execution is then halted.
+    pub(super) is_scouting: bool,
     /// The failures of an earlier run that the function has read, by their keys.
     pub(super) kept_failures: Vec<(String, TaskError)>,
     /// Whether this run has an entry of its own.
@@ -118,23 +122,55 @@ impl Replay {
         self.restart = Some((restart.number, input));
     }
 
-    /// Must be called before the first call of an execution.
-    pub(super) fn begin_execution(&mut self) {
+    /// Must be called before the first call of an execution, unless the previous one has scouted.
+    pub(super) fn find_claims(&mut self) {
         let recorded = |key: &str| self.entries.get(key).filter(|entry| !self.earlier.repeats(entry));
-        let has_lost = |(fork, position): (&str, &str)| {
-            recorded(fork).and_then(|race| race.value.as_ref()).is_some_and(|winner| winner.get() != position)
+        let lost_race = |(fork, position): (&str, &str)| {
+            recorded(fork).filter(|race| race.value.as_ref().is_some_and(|winner| winner.get() != position))
         };
         let is_claim = |entry: &JournalEntry| {
-            !forks_above(&entry.key).any(has_lost)
+            forks_above(&entry.key).find_map(lost_race).is_none()
                 && (entry.kind != EntryKind::Signal
                     || matches!(entry.state, EntryState::Waiting | EntryState::Completed))
         };
         let begun = self.begun.iter().filter_map(|(key, number)| Some((*number, recorded(key)?)));
-        let mut claims = Vec::from_iter(begun.filter(|(_, entry)| is_claim(entry)));
-        claims.sort_unstable_by_key(|(number, _)| *number);
+        let mut begun = Vec::from_iter(begun);
+        begun.sort_unstable_by_key(|(number, _)| *number);
+        let (claims, others): (Vec<_>, Vec<_>) = begun.into_iter().partition(|(_, entry)| is_claim(entry));
         let races = self.entries.values().filter(|entry| entry.kind == EntryKind::Race && !entry.earlier);
         self.unreached = Unreached::new(&claims, races.map(|race| race.key.clone()).collect());
+        for (_, entry) in others.into_iter().filter(|(_, entry)| entry.kind != EntryKind::Signal) {
+            let races = forks_above(&entry.key).filter_map(lost_race);
+            for race in races.filter(|race| !self.earlier.may_continue(race)) {
+                self.unreached.add_lost_effect(&race.key, entry);
+            }
+        }
         self.kept_failures.clear();
+    }
+
+    /// Must be called before an unreached claim pauses the run. Returns whether later branches may reach it.
+    pub(super) fn scout(&mut self) -> bool {
+        if !(self.is_scouting || self.unreached.has_scouted || self.limits.is_empty()) {
+            self.is_scouting = true;
+            self.halt_with(Exit::Stopped);
+            self.unreached.live.clear();
+            self.limits.values().for_each(Waker::wake_by_ref);
+        }
+        self.is_scouting
+    }
+
+    /// Gives up the claims of the early branches that have not ended, because they may wait for a lock of a held one.
+    pub(super) fn trust_early_branches(&mut self) {
+        for prefix in std::mem::take(&mut self.unreached.live) {
+            self.unreached.forget(&prefix);
+        }
+    }
+
+    /// Calls have taken their entries, so the execution after a scouting one reads the journal again.
+    pub(super) fn rewind(&mut self) {
+        let Self { length, stopping, mut unreached, .. } = std::mem::take(self);
+        unreached.begin_again();
+        *self = Self { length, stopping, unreached, ..Self::default() };
     }
 
     /// The `waiting` entries below a race, except those of its winner.

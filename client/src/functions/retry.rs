@@ -8,9 +8,10 @@ use crate::wire::journal::{EntryKind, EntryState, JournalEntry};
 
 #[derive(Default)]
 pub(super) struct EarlierWork {
-    /// For each branch, the two calls below which an `earlier` entry has the highest `begunAfter`, highest first. Two
-    /// are enough to find the highest one outside any given fork.
-    latest: HashMap<String, [Latest; 2]>,
+    /// For each branch, its `earlier` entries.
+    latest: HashMap<String, LatestCalls>,
+    /// For each fork, the branches with a failed call.
+    failed: HashMap<String, HashSet<String>>,
     /// For each fork, the branches with a cancelled call.
     cancelled: HashMap<String, HashSet<String>>,
     /// For each fork, the branches that have taken a signal.
@@ -18,6 +19,11 @@ pub(super) struct EarlierWork {
     /// The numbers of the races that a cancel has decided.
     cancelled_races: HashSet<u32>,
 }
+
+/// The two calls of a branch in or below which an entry has the highest `begunAfter`, highest first. Two are enough to
+/// find the highest one outside any given fork.
+#[derive(Default)]
+pub(super) struct LatestCalls([Latest; 2]);
 
 #[derive(Default)]
 struct Latest {
@@ -30,6 +36,7 @@ impl EarlierWork {
         let branches = match (&entry.kind, &entry.state) {
             _ if !entry.earlier => return,
             (EntryKind::Race, _) => return self.add_race(entry),
+            (_, EntryState::Failed) => Some(&mut self.failed),
             (_, EntryState::Cancelled) => Some(&mut self.cancelled),
             (EntryKind::Signal, EntryState::Completed) => Some(&mut self.signalled),
             _ => None,
@@ -40,15 +47,16 @@ impl EarlierWork {
             }
         }
         for (branch, segment) in levels(&entry.key) {
-            let latest = self.latest.entry(branch.to_owned()).or_default();
-            let place = usize::from(latest[0].segment != segment);
-            if entry.begun_after > latest[place].begun_after {
-                latest[place] = Latest { segment: segment.to_owned(), begun_after: entry.begun_after };
-            }
-            if latest[1].begun_after > latest[0].begun_after {
-                latest.swap(0, 1);
-            }
+            self.latest.entry(branch.to_owned()).or_default().add(segment, entry.begun_after);
         }
+    }
+
+    /// Whether a retry may take the winner of a recorded race further than it got before.
+    pub(super) fn may_continue(&self, race: &JournalEntry) -> bool {
+        let winner = race.value.as_ref().map_or("", |position| position.get());
+        let mut stopped =
+            [&self.failed, &self.cancelled].into_iter().filter_map(|forks| forks.get(&race.key));
+        race.earlier && stopped.any(|branches| branches.contains(winner))
     }
 
     fn add_race(&mut self, race: &JournalEntry) {
@@ -73,9 +81,25 @@ impl EarlierWork {
 
     fn has_dependent(&self, failure: &JournalEntry) -> bool {
         levels(&failure.key).any(|(branch, segment)| {
-            let mut latest = self.latest.get(branch).into_iter().flatten();
-            latest.any(|call| call.segment != segment && call.begun_after >= failure.number)
+            self.latest.get(branch).is_some_and(|latest| latest.beside(segment) >= failure.number)
         })
+    }
+}
+
+impl LatestCalls {
+    pub(super) fn add(&mut self, segment: &str, begun_after: u32) {
+        let place = usize::from(self.0[0].segment != segment);
+        if begun_after > self.0[place].begun_after {
+            self.0[place] = Latest { segment: segment.to_owned(), begun_after };
+        }
+        if self.0[1].begun_after > self.0[0].begun_after {
+            self.0.swap(0, 1);
+        }
+    }
+
+    /// The highest `begunAfter` outside this call.
+    pub(super) fn beside(&self, segment: &str) -> u32 {
+        self.0[usize::from(self.0[0].segment == segment)].begun_after
     }
 }
 

@@ -32,7 +32,7 @@ use serde::de::DeserializeOwned;
 use self::memory::{Memory, Stub};
 use self::trace::Trace;
 use super::check::{order, replay};
-use super::engine::{Exit, Host, execute};
+use super::engine::{Exit, Host, Place, execute};
 use super::{Function, Untyped};
 use crate::wire::journal::{JournalEntry, JournalPage, SyncJournal};
 use crate::wire::questions::{Question, QuestionAnswer};
@@ -283,7 +283,6 @@ impl Run {
 
     async fn settle(&mut self) {
         while self.result.is_none() && self.seen != Some(self.length()) {
-            self.trace.lock().begin_execution();
             let host = TestHost::new(self.memory.clone(), self.trace.clone());
             let (ctx, _stop) = TaskCtx::detached(order(&self.function.name, self.input.clone()));
             let exit =
@@ -315,12 +314,9 @@ impl Run {
         loop {
             let gap = if self.is_quick { self.replayed.max(1) } else { 1 };
             self.replayed = length.min(self.replayed + gap);
-            self.trace.lock().begin_execution();
             let (journal, trace) = (self.memory.lock().journal_at(self.replayed), self.trace.clone());
             let order = order(&self.function.name, self.input.clone());
-            let add = move |restart, branch: &str, call: Option<(&str, &str)>| {
-                trace.lock().add(restart, branch, call)
-            };
+            let add = move |place: Place<'_>, call: Option<(&str, &str)>| trace.lock().add(place, call);
             match replay(&self.function.body, order, journal, add).await {
                 // A replay stops at a step that new code has added, so it may not reach an inherited entry behind it.
                 Exit::Diverged { key, .. } if self.is_inherited(&key) => self.require_same(&Exit::Stopped),
@@ -411,7 +407,7 @@ impl Host for TestHost {
         ready(()).boxed()
     }
 
-    fn trace(&self, restart: u32, branch: &str, call: Option<(&str, &str)>) {
-        self.trace.lock().add(restart, branch, call);
+    fn trace(&self, place: Place<'_>, call: Option<(&str, &str)>) {
+        self.trace.lock().add(place, call);
     }
 }

@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 
+use crate::functions::engine::Place;
+
 /// A branch, after the `restart` entry with this number.
 type Branch = (u32, String);
 /// The key and the digest of a call, or `None` for the end of the branch.
@@ -11,31 +13,23 @@ type Call = Option<(String, String)>;
 pub(super) struct Trace {
     /// The calls of each branch as far as any execution has got.
     known: HashMap<Branch, Vec<Call>>,
-    /// How many calls each branch has made in the current execution.
-    positions: HashMap<Branch, usize>,
     /// The last call that any branch has made in the current execution.
     pub(super) last_key: String,
     pub(super) difference: Option<String>,
 }
 
 impl Trace {
-    pub(super) fn begin_execution(&mut self) {
-        self.positions.clear();
-    }
-
-    pub(super) fn add(&mut self, restart: u32, branch: &str, call: Option<(&str, &str)>) {
+    pub(super) fn add(&mut self, place: Place<'_>, call: Option<(&str, &str)>) {
         let call = call.map(|(key, digest)| (key.to_owned(), digest.to_owned()));
         if let Some((key, _)) = &call {
             self.last_key.clone_from(key);
         }
-        let position = self.positions.entry((restart, branch.to_owned())).or_default();
-        let known = self.known.entry((restart, branch.to_owned())).or_default();
-        match known.get(*position) {
+        let known = self.known.entry((place.restart, place.branch.to_owned())).or_default();
+        match known.get(place.position) {
             None => known.push(call),
             Some(first) if *first == call => {}
             Some(first) => _ = self.difference.get_or_insert_with(|| describe(first, &call)),
         }
-        *position += 1;
     }
 }
 

@@ -21,6 +21,7 @@ use crate::{Flow, Function, TaskCtx, TaskError};
 #[derive(Clone, Copy, Debug)]
 enum Part {
     /// Each word is a call: `pay!` has effects, `go?` is a signal, `nap~` a sleep, `child>` a call, and `pay!a` has a key.
+    /// `flaky` fails the first time.
     Words(&'static str),
     /// The name, and the words of each branch. A `race` is a race, and a `queue` has the limit 1.
     Fork(&'static str, &'static [&'static str]),
@@ -61,6 +62,10 @@ async fn call(flow: &mut Flow, word: &str, done: &Done) -> Result<(), TaskError>
     let work = async |()| done.add(word).await.map(drop);
     match rest {
         "" if name == "restart" => flow.restart(()).await,
+        "" if name == "flaky" => {
+            let work = async |()| if done.add(word).await? == 1 { fail("BROKEN") } else { Ok(()) };
+            flow.step(name, (), work).await
+        }
         "" => flow.step(name, (), work).await,
         "?" => flow.signal(name).await,
         "~" => flow.sleep(name, HOUR).await,
@@ -87,7 +92,7 @@ async fn started(program: Part, done: &Done) -> TestRun<()> {
 async fn checked(run: &TestRun<()>, function: Function<(), ()>) -> Option<(String, String)> {
     let mut page = JournalPage::default();
     (page.entries, page.length) = (run.journal(), run.memory().lock().length());
-    match replay(&function.untyped.body, order("tested", raw(&()).unwrap()), page, |_, _, _| {}).await {
+    match replay(&function.untyped.body, order("tested", raw(&()).unwrap()), page, |_, _| {}).await {
         Exit::Diverged { key, message } => Some((key, message)),
         _ => None,
     }
@@ -101,36 +106,53 @@ async fn panic_of<T>(work: impl Future<Output = T>) -> String {
 const END: Part = Words("end?");
 const FORKED: Part = List(&[Fork("all", &["pay!"]), END]);
 
+/// The old and the new program, with the two keys of the divergence.
+const CHANGED_KEYS: &[(Part, Part, &str)] = &[
+    (Words("pay! ship! end?"), Words("bill! ship! end?"), "pay#0 bill#0"),
+    (Words("pay! end?"), FORKED, "pay#0 all#0/0/pay#0"),
+    (FORKED, Words("pay! end?"), "all#0/0/pay#0 pay#0"),
+    (FORKED, List(&[Fork("both", &["pay!"]), END]), "all#0/0/pay#0 both#0/0/pay#0"),
+    (FORKED, Words("all! end?"), "all#0/0/pay#0 all#0"),
+    (Fork("all", &["pay!", "end?"]), Fork("all", &["", "pay! end?"]), "all#0/0/pay#0 all#0/1/pay#0"),
+    (Words("pay! log end?"), List(&[Words("log"), FORKED]), "pay#0 all#0/0/pay#0"),
+    (Words("child> end?"), List(&[Fork("all", &["child>"]), END]), "child#0 all#0/0/child#0"),
+    (Words("pay! end?"), Words("pay!a end?"), "pay#0 pay[a]"),
+    (Words("pay!a end?"), Words("pay!b end?"), "pay[a] pay[b]"),
+    (Fork("all", &["pay!", "end?"]), Fork("all", &["", "bill! end?"]), "all#0/0/pay#0 all#0/1/bill#0"),
+    (Fork("queue", &["", "pay! end?"]), Fork("queue", &["pay!", "end?"]), "queue#0/1/pay#0 queue#0/0/pay#0"),
+    (Fork("queue", &["", "end?"]), Fork("queue", &["end?", ""]), "queue#0/1/end#0 queue#0/0/end#0"),
+    (Words("pay!a look!b end?"), Words("look!b bill!a end?"), "pay[a] bill[a]"),
+    (END, Fork("race", &["stop?", "end?"]), "end#0 race#0/1/end#0"),
+    (Fork("race", &["end?", "stop?"]), END, "race#0/0/end#0 end#0"),
+    (Fork("race", &["end?", "stop?"]), Fork("race", &["other?", "end?"]), "race#0/0/end#0 race#0/1/end#0"),
+    (Fork("all", &["end?", "nap~"]), Fork("all", &["nap~", "end?"]), "all#0/0/end#0 all#0/1/end#0"),
+    (Fork("all", &["log", "end?"]), Fork("all", &["log end?", "nap~"]), "all#0/1/end#0 all#0/0/end#0"),
+    (Fork("all", &["", "nap~", "end?"]), Fork("all", &["end?", "nap~"]), "all#0/2/end#0 all#0/0/end#0"),
+    (
+        List(&[Fork("race", &["log", "nap~"]), END]),
+        List(&[Fork("race", &["nap~", "log"]), END]),
+        "race#0 race#0/0/nap#0",
+    ),
+    (
+        List(&[Fork("race", &["pay! nap~", "log log"]), END]),
+        List(&[Fork("race", &["log log", "pay! nap~"]), END]),
+        "race#0/0/pay#0 race#0/1/pay#0",
+    ),
+    (
+        List(&[Fork("all", &["pay!", "log log log"]), END]),
+        List(&[Fork("all", &["", "log log log"]), Words("bill! end?")]),
+        "all#0/0/pay#0 bill#0",
+    ),
+    (
+        Fork("all", &["pay!a look!b", "end?"]),
+        Fork("all", &["look!b", "bill!a end?"]),
+        "all#0/0/pay[a] all#0/1/bill[a]",
+    ),
+];
+
 #[tokio::test(start_paused = true)]
 async fn a_changed_key_pauses_the_run_before_it_writes_and_a_rollback_continues() {
-    let table = [
-        (Words("pay! ship! end?"), Words("bill! ship! end?"), "pay#0 bill#0"),
-        (Words("pay! end?"), FORKED, "pay#0 all#0/0/pay#0"),
-        (FORKED, Words("pay! end?"), "all#0/0/pay#0 pay#0"),
-        (FORKED, List(&[Fork("both", &["pay!"]), END]), "all#0/0/pay#0 both#0/0/pay#0"),
-        (FORKED, Words("all! end?"), "all#0/0/pay#0 all#0"),
-        (Fork("all", &["pay!", "end?"]), Fork("all", &["", "pay! end?"]), "all#0/0/pay#0 all#0/1/pay#0"),
-        (Words("pay! log end?"), List(&[Words("log"), FORKED]), "pay#0 all#0/0/pay#0"),
-        (Words("child> end?"), List(&[Fork("all", &["child>"]), END]), "child#0 all#0/0/child#0"),
-        (Words("pay! end?"), Words("pay!a end?"), "pay#0 pay[a]"),
-        (Words("pay!a look!b end?"), Words("look!b bill!a end?"), "pay[a] bill[a]"),
-        (END, Fork("race", &["stop?", "end?"]), "end#0 race#0/1/end#0"),
-        (Fork("race", &["end?", "stop?"]), END, "race#0/0/end#0 end#0"),
-        (
-            Fork("race", &["end?", "stop?"]),
-            Fork("race", &["other?", "end?"]),
-            "race#0/0/end#0 race#0/1/end#0",
-        ),
-        (Fork("all", &["end?", "nap~"]), Fork("all", &["nap~", "end?"]), "all#0/0/end#0 all#0/1/end#0"),
-        (Fork("all", &["log", "end?"]), Fork("all", &["log end?", "nap~"]), "all#0/1/end#0 all#0/0/end#0"),
-        (Fork("all", &["", "nap~", "end?"]), Fork("all", &["end?", "nap~"]), "all#0/2/end#0 all#0/0/end#0"),
-        (
-            List(&[Fork("race", &["log", "nap~"]), END]),
-            List(&[Fork("race", &["nap~", "log"]), END]),
-            "race#0 race#0/0/nap#0",
-        ),
-    ];
-    for (old, new, keys) in table {
+    for &(old, new, keys) in CHANGED_KEYS {
         let (done, (old_key, new_key)) = (Done::default(), keys.split_once(' ').unwrap());
         let mut run = started(old, &done).await;
         let (key, message) = checked(&run, version(new, &done)).await.expect(keys);
@@ -153,9 +175,15 @@ async fn a_removed_step_that_the_code_has_passed_is_ignored() {
         (Words("pay! end?"), Words("end? ship!"), "pay!, ship!"),
         (Words("pay! end?"), Words("check pay! end? ship!"), "pay!, check, ship!"),
         (Words("pay!a end?"), Words("end? ship!a"), "pay!a, ship!a"),
-        (Words("pay!a end?"), Words("pay!b pay!a end?"), "pay!a, pay!b"),
+        (Words("pay!a end?"), Words("look!b pay!a end?"), "pay!a, look!b"),
         (Fork("all", &["pay! end?", "pay! nap~"]), Fork("all", &["end? ship!", "nap~"]), "pay!, pay!, ship!"),
         (Fork("all", &["end?", "nap~"]), Fork("all", &["check end?", "nap~"]), "check"),
+        (Fork("all", &["pay!a", "end?"]), Fork("all", &["", "end? ship!b"]), "pay!a, ship!b"),
+        (
+            List(&[Fork("all", &["pay! log", "log"]), END]),
+            List(&[Fork("all", &["log", "log"]), END, Words("ship!")]),
+            "log, pay!, log, ship!",
+        ),
     ];
     for (old, new, expected) in table {
         let done = Done::default();
@@ -179,6 +207,62 @@ async fn added_steps_do_not_hide_a_renamed_one_in_a_later_execution() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_step_added_behind_a_fork_does_not_hide_an_effect_in_it() {
+    let done = Done::default();
+    let mut run = started(List(&[Fork("all", &["pay!", "log log log"]), END]), &done).await;
+    for _ in 0..2 {
+        run.deploy(&version(List(&[Fork("all", &["", "log log log"]), Words("check bill! end?")]), &done));
+        assert!(panic_of(run.advance(HOUR)).await.contains("all#0/0/pay#0 has had its effects"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retried_winner_may_do_what_a_loser_has_done() {
+    let done = Done::default();
+    let mut run = started(Fork("race", &["pay! nap~", "log log flaky pay!"]), &done).await;
+    assert_eq!(run.result().await, fail("BROKEN"));
+    run.retry();
+    assert_eq!((run.result().await, done.list().matches("pay!").count()), (Ok(()), 2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retry_keeps_the_effects_of_a_loser_if_the_winner_has_not_failed() {
+    let done = Done::default();
+    let mut run = started(List(&[Fork("race", &["pay! nap~", "log log"]), Words("flaky")]), &done).await;
+    assert_eq!(run.result().await, fail("BROKEN"));
+    run.retry();
+    run.deploy(&version(Fork("race", &["log log", "pay! nap~"]), &done));
+    assert!(panic_of(run.settle()).await.contains("race#0/0/pay#0 has had its effects in a loser"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn branches_behind_a_limit_keep_their_order_in_replays_and_retries() {
+    for (first, has_lock) in [("log", false), ("log", true), ("flaky", false), ("flaky", true)] {
+        let done = Done::default();
+        let function = Function::new("f", async move |flow: &mut Flow, (): ()| {
+            let (order, lock) = (Done::default(), tokio::sync::Mutex::new(()));
+            let map = flow.map("each", ["a", "b", "c"], async |flow, item: &'static str| {
+                let _guard = if has_lock { Some(lock.lock().await) } else { None };
+                if item == "a" {
+                    tokio::task::yield_now().await;
+                    perform(flow, Words(first), &done).await?;
+                }
+                perform(flow, Words("pay! nap~ ship!"), &done).await?;
+                order.add(item).await
+            });
+            map.limit(1).await?;
+            Ok((order.list(), done.list().matches("pay!").count()))
+        });
+        let mut run = function.test(&());
+        if first == "flaky" {
+            assert_eq!(run.result().await, fail("BROKEN"));
+            run.retry();
+        }
+        assert_eq!(run.result().await, Ok(("a, b, c".to_owned(), 3)), "{first} {has_lock}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_function_does_not_end_with_a_signal_that_it_has_not_had() {
     for new in ["item? write", "item? write restart"] {
         let done = Done::default();
@@ -194,13 +278,24 @@ async fn a_function_does_not_end_with_a_signal_that_it_has_not_had() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wait_that_has_moved_out_of_a_later_branch_is_found_when_that_has_had_its_turn() {
+async fn branches_behind_a_lowered_limit_begin_no_work_before_their_turn() {
     let done = Done::default();
-    let mut run = started(Fork("queue", &["", "go?"]), &done).await;
-    run.deploy(&version(List(&[Fork("queue", &["go?", ""]), END]), &done));
-    run.signal("go", ());
-    run.signal("go", ());
-    assert!(panic_of(run.settle()).await.contains("queue#0/1/go#0 is no longer reached"));
+    let limited = |limit| {
+        let done = done.clone();
+        Function::new("limited", async move |flow: &mut Flow, (): ()| {
+            let words = ["pay! nap~ mail! end?", "pay! nap~ ship!", "log"];
+            let map = flow
+                .map("each", words, async |flow, own: &'static str| perform(flow, Words(own), &done).await);
+            map.limit(limit).await.map(drop)
+        })
+    };
+    let mut run = limited(2).test(&());
+    run.settle().await;
+    run.deploy(&limited(1));
+    run.advance(HOUR).await;
+    assert_eq!(done.list(), "pay!, pay!, mail!");
+    run.signal("end", ());
+    assert_eq!((run.result().await, done.list().as_str()), (Ok(()), "pay!, pay!, mail!, ship!, log"));
 }
 
 #[tokio::test(start_paused = true)]
