@@ -80,6 +80,9 @@ pub struct WorkerArgs {
     /// worker disconnects]
     #[arg(long, alias = "id", env = "ORC_WORKER_NAME")]
     name: Option<String>,
+    /// Removes the worker from the list this long after it disconnects [default: 1h; never with --name]
+    #[arg(long, env = "ORC_WORKER_FORGET_AFTER", value_name = "DURATION", value_parser = values::duration)]
+    forget_after: Option<std::time::Duration>,
     /// Label that tasks can require
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = values::label)]
     label: Vec<(String, String)>,
@@ -183,6 +186,9 @@ fn new_worker(client: &Client, args: &WorkerArgs) -> Result<Worker, Failure> {
             )));
         }
         worker = worker.id(name);
+    }
+    if let Some(ttl) = args.forget_after {
+        worker = worker.ttl(ttl);
     }
     if let Some(limit) = args.idle_timeout {
         worker = worker.idle_timeout(limit);
