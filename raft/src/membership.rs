@@ -23,7 +23,10 @@ use crate::{
     replica::Leadership,
     store::StateReader,
     ticker,
-    transport::{Peers, message::Joiner},
+    transport::{
+        Peers,
+        message::{Joiner, Request, Response},
+    },
     types::{Member, Membership, Raft, RaftMetrics},
 };
 
@@ -55,6 +58,15 @@ pub fn predecessor(membership: &Membership, learner: u64) -> Option<u64> {
     membership.voter_ids().find(|voter| address(*voter) == Some(own))
 }
 
+/// The other members at the address of `node`, learners first. Two voters never displace each other, because both
+/// may have moved with their data.
+pub fn displaced(membership: &Membership, node: u64) -> Vec<u64> {
+    let address = |node: u64| membership.get_node(&node).map(|member| &member.peer_addr);
+    let learners =
+        membership.learner_ids().filter(|other| *other != node && address(*other) == address(node));
+    learners.chain(predecessor(membership, node)).collect()
+}
+
 /// Whether the latest membership on this node is applied, and therefore final.
 fn is_applied(metrics: &RaftMetrics) -> bool {
     metrics.membership_config.log_id().is_some_and(|id| metrics.last_applied >= Some(id))
@@ -70,7 +82,22 @@ pub enum Change {
     Remove(u64),
     /// Removes a node unless one of `needed` has left. Older releases close the connection instead.
     RemoveRelyingOn { node: u64, needed: Vec<u64> },
+    /// Older releases close the connection instead.
+    Replace(Replacement),
 }
+
+/// Removes `node`, but only if the leader reaches `successor` at its address and `node` has been silent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replacement {
+    pub node: u64,
+    pub successor: u64,
+    pub silence_min: Duration,
+    /// As in [`Change::RemoveRelyingOn`].
+    pub needed: Vec<u64>,
+}
+
+/// Says whether the leader has heard nothing from a node for a time.
+pub type IsSilent<'a> = &'a (dyn Fn(u64, Duration) -> bool + Sync);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum MembershipError {
@@ -103,6 +130,10 @@ pub enum MembershipError {
     /// Only [`Change::RemoveRelyingOn`] fails in this way.
     #[error("node-{node} was removed in the meantime")]
     Left { node: u64 },
+    #[error("node-{node} has not been silent for `replace-after` yet")]
+    NotSilent { node: u64 },
+    #[error("the leader does not reach the new node at the address of node-{node}")]
+    NotDisplaced { node: u64 },
 }
 
 /// Reads and changes the membership. Clones share the lock that serializes changes.
@@ -175,7 +206,7 @@ impl Members {
     }
 
     /// Only the leader can change the membership.
-    pub async fn change(&self, change: Change) -> Result<(), MembershipError> {
+    pub async fn change(&self, change: Change, is_silent: IsSilent<'_>) -> Result<(), MembershipError> {
         let _guard = timeout(MEMBERSHIP_CHANGE_TIMEOUT, self.change_lock.lock())
             .await
             .map_err(|_| MembershipError::Busy)?;
@@ -185,6 +216,7 @@ impl Members {
             Change::Promote(node) => self.promote(node).await,
             Change::Remove(node) => self.remove(node, &[]).await,
             Change::RemoveRelyingOn { node, needed } => self.remove(node, &needed).await,
+            Change::Replace(replacement) => self.replace(replacement, is_silent).await,
         }
     }
 
@@ -234,6 +266,34 @@ impl Members {
     }
 
     async fn remove(&self, node: u64, needed: &[u64]) -> Result<(), MembershipError> {
+        self.prepare_removal(node).await?;
+        self.complete_removal(node, needed).await
+    }
+
+    async fn replace(
+        &self,
+        replacement: Replacement,
+        is_silent: IsSilent<'_>,
+    ) -> Result<(), MembershipError> {
+        let Replacement { node, successor, silence_min, needed } = replacement;
+        self.prepare_removal(node).await?;
+        let stored = self.raft.server_metrics().borrow().membership_config.clone();
+        let member = self.get(node).filter(|_| displaced(stored.membership(), successor).contains(&node));
+        let address = member.ok_or(MembershipError::NotDisplaced { node })?.peer_addr;
+        // A new connection shows which node has the address now.
+        let answer =
+            self.peers.call_once(&address, Some(successor), &Request::Status, CATCH_UP_TIMEOUT).await;
+        if !matches!(answer, Ok(Response::Status(_))) {
+            return Err(MembershipError::NotDisplaced { node });
+        }
+        if !is_silent(node, silence_min) {
+            return Err(MembershipError::NotSilent { node });
+        }
+        self.complete_removal(node, &needed).await
+    }
+
+    /// Succeeds once the other voters can go on without `node`.
+    async fn prepare_removal(&self, node: u64) -> Result<(), MembershipError> {
         let membership = self.raft.server_metrics().borrow().membership_config.clone();
         if membership.membership().get_node(&node).is_none() {
             return Err(self.confirm_absence(node).await);
@@ -251,11 +311,15 @@ impl Members {
             let within = if is_up(&node) { CATCH_UP_TIMEOUT } else { RECOVERY_TIMEOUT };
             self.wait_for_majority(&rest, within).await?;
         }
+        Ok(())
+    }
+
+    async fn complete_removal(&self, node: u64, needed: &[u64]) -> Result<(), MembershipError> {
         if let Some(&node) = needed.iter().find(|other| !self.stays(**other)) {
             return Err(MembershipError::Left { node });
         }
         tracing::info!(node, "member removed");
-        if voters.contains(&node) {
+        if self.voters().contains(&node) {
             self.apply(ChangeMembers::RemoveVoters(BTreeSet::from([node])), false).await
         } else {
             self.apply(ChangeMembers::RemoveNodes(BTreeSet::from([node])), false).await

@@ -175,6 +175,8 @@ impl From<MembershipError> for Refusal {
             MembershipError::IdInUse { .. }
             | MembershipError::LastVoter { .. }
             | MembershipError::Rotating
+            | MembershipError::NotSilent { .. }
+            | MembershipError::NotDisplaced { .. }
             | MembershipError::Needed { .. } => Refusal::new(codes::INVALID_TRANSITION, detail),
             MembershipError::Behind { .. } => Refusal::new(codes::INVALID_TRANSITION, detail)
                 .hint("the majority would need this node, so wait for it: GET /api/v1/cluster shows its lag")

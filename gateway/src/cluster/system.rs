@@ -27,7 +27,7 @@ pub async fn healthz(_: Arc<Gateway>, _: Call) -> Answered {
     Ok(Reply::bytes(TEXT, Bytes::from_static(b"ok\n")))
 }
 
-/// `GET /readyz`: succeeds if the node can call a leader, has applied nearly all committed log entries, and
+/// `GET /readyz`: succeeds if the node votes, can call a leader, has applied nearly all committed log entries, and
 /// can write to its disk.
 pub async fn readyz(gateway: Arc<Gateway>, call: Call) -> Answered {
     let refuse = |code, reason: String| {
@@ -46,6 +46,9 @@ pub async fn readyz(gateway: Arc<Gateway>, call: Call) -> Answered {
             codes::NOT_READY,
             format!("this node has the address of {voter}, and no vote: {remedy}"),
         );
+    }
+    if !gateway.cluster.replica().voters().contains(&gateway.cluster.node()) {
+        return refuse(codes::NOT_READY, "this node has no vote yet".to_owned());
     }
     let progress = gateway.cluster.replica().progress().await;
     let reasons = gateway.health().readiness_failures(&progress);

@@ -24,7 +24,7 @@ use crate::{
     election::Elections,
     gate::Gate,
     log::LogStore,
-    membership::{Members, is_quorum},
+    membership::{Change, Members, MembershipError, is_quorum},
     promises::Promises,
     reads::{ReadIndex, prove_leadership},
     store::StateReader,
@@ -117,6 +117,19 @@ impl Core {
         *since =
             is_leader.then(|| since.filter(|(known, _)| *known == term).unwrap_or((term, Instant::now())));
         since.map(|(_, since)| since.elapsed())
+    }
+
+    /// See [`Replica::silent_nodes`](super::Replica::silent_nodes).
+    pub(super) fn silent_nodes(&self, longer_than: Duration) -> Vec<NodeId> {
+        let Some(leading_for) = self.leading_for() else { return Vec::new() };
+        let most = leading_for.min(self.clock.ticks().since_leap);
+        let silent = |node: &u64| self.peers.silent_for(*node).unwrap_or(most).min(most) >= longer_than;
+        self.members.others(self.node.0).into_keys().filter(silent).map(NodeId).collect()
+    }
+
+    /// Only the leader can change the membership.
+    pub(super) async fn change_members(&self, change: Change) -> Result<(), MembershipError> {
+        self.members.change(change, &|node, time| self.silent_nodes(time).contains(&NodeId(node))).await
     }
 
     /// Whether this node is the leader but has not heard from a majority of voters for the duration `within`.

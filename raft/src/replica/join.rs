@@ -76,6 +76,7 @@ pub(super) async fn discover(
                     return Err(StartFailure::Refused(MembershipError::IdInUse { node }));
                 }
                 Ok(Response::Cluster { cluster, known: false }) => return Ok(cluster),
+                Ok(Response::Empty(_)) => attempts.failed(address, &Refusal::NotJoined.to_string()),
                 Ok(_) => attempts.failed(address, "it sent an unexpected answer"),
                 Err(error) => attempts.failed(address, &reason(address, error)),
             }
@@ -183,7 +184,7 @@ pub(super) async fn announce(core: Arc<Core>, joins: Vec<String>) {
             return;
         }
         if core.leader_route() == LeaderRoute::Here {
-            let _ = core.members.change(Change::Add(joiner.clone())).await;
+            let _ = core.change_members(Change::Add(joiner.clone())).await;
             continue;
         }
         let named = machines(&joins).await;

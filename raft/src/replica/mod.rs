@@ -4,6 +4,7 @@ mod core;
 mod dispatch;
 mod exclusion;
 mod forwarding;
+mod founding;
 mod handover;
 mod isolation;
 mod join;
@@ -41,6 +42,7 @@ pub use orc_domain::Leadership;
 
 pub use self::{
     exclusion::Exclusion,
+    founding::{Decision, EmptyNode, Founding, Vacancy},
     handover::TransferError,
     join::redeem,
     keys::{InvitationHandler, KeyCallError, KeyRequest, KeyStatus},
@@ -49,7 +51,7 @@ pub use self::{
 };
 use crate::{
     backup::{Backup, BackupError},
-    membership::{Change, MembershipError, predecessor},
+    membership::{Change, MembershipError, Replacement, displaced, predecessor},
     phases::Phases,
     reads::{ReadIndex, SharedRead},
     status::{ClusterStatus, NodeStatus},
@@ -196,11 +198,7 @@ impl Replica {
     /// The members that have been silent for at least `longer_than`. Only the time since this node became the
     /// leader counts. The list is empty unless this node is the leader.
     pub fn silent_nodes(&self, longer_than: Duration) -> Vec<NodeId> {
-        let core = &self.inner.core;
-        let Some(leading_for) = core.leading_for() else { return Vec::new() };
-        let most = leading_for.min(self.awake_for());
-        let silent = |node: &u64| core.peers.silent_for(*node).unwrap_or(most).min(most) >= longer_than;
-        core.members.others(core.node.0).into_keys().filter(silent).map(NodeId).collect()
+        self.inner.core.silent_nodes(longer_than)
     }
 
     /// Whether this node is the leader but has not heard from a majority of voters for the duration `within`.
@@ -224,6 +222,12 @@ impl Replica {
     pub fn predecessor(&self) -> Option<NodeId> {
         let stored = self.inner.core.raft.server_metrics().borrow().membership_config.clone();
         predecessor(stored.membership(), self.node().0).map(NodeId)
+    }
+
+    /// The members that this node may [replace](Replica::replace), learners first.
+    pub fn displaced(&self) -> Vec<NodeId> {
+        let stored = self.inner.core.raft.server_metrics().borrow().membership_config.clone();
+        displaced(stored.membership(), self.node().0).into_iter().map(NodeId).collect()
     }
 
     /// Whether a node is in the latest membership, which may be uncommitted.
@@ -343,12 +347,23 @@ impl Replica {
         self.change(Change::RemoveRelyingOn { node: node.0, needed }).await
     }
 
+    /// Removes a member whose address this node has taken. See [`Replacement`].
+    pub async fn replace(
+        &self,
+        node: NodeId,
+        silence_min: Duration,
+        needed: &[NodeId],
+    ) -> Result<(), MembershipError> {
+        let (successor, needed) = (self.node().0, needed.iter().map(|other| other.0).collect());
+        self.change(Change::Replace(Replacement { node: node.0, successor, silence_min, needed })).await
+    }
+
     async fn change(&self, change: Change) -> Result<(), MembershipError> {
         let core = &self.inner.core;
         let leader_deadline = core.leader_deadline();
         loop {
             let result = match core.leader_route() {
-                LeaderRoute::Here => core.members.change(change.clone()).await,
+                LeaderRoute::Here => core.change_members(change.clone()).await,
                 LeaderRoute::Nowhere => Err(MembershipError::NotLeader),
                 LeaderRoute::To(leader) => {
                     match core

@@ -169,7 +169,7 @@ impl NodeService {
                 Response::Cluster { cluster, known: self.core.members.was_ever_member(node).await }
             }
             Request::Join(joiner) => Response::Changed(self.admit_joiner(from, joiner).await),
-            Request::Change(change) => Response::Changed(self.core.members.change(change).await),
+            Request::Change(change) => Response::Changed(self.core.change_members(change).await),
             Request::Transfer { to } => Response::Transferred(handover::transfer(&self.core, to).await),
             Request::SnapshotBegin(offer) => {
                 Response::Snapshot(self.begin_snapshot(*offer, Checksums::new()).await?.vote)
@@ -247,7 +247,7 @@ impl NodeService {
                 }
             }
             LeaderRoute::Here | LeaderRoute::To(_) | LeaderRoute::Nowhere => {
-                self.core.members.change(Change::Add(joiner)).await
+                self.core.change_members(Change::Add(joiner)).await
             }
         }
     }

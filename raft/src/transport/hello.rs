@@ -71,11 +71,14 @@ impl Hello {
         if self.group != GROUP {
             return Err(Refusal::UnknownGroup);
         }
+        // The service of a node without a cluster must see all callers, because a member proves that one exists.
+        if local.cluster.is_none() {
+            return Ok(());
+        }
         if self.to.is_some_and(|to| to != local.node) {
             return Err(Refusal::WrongNode(local.node));
         }
         match (self.cluster, local.cluster) {
-            (_, None) => Err(Refusal::NotJoined),
             (None, Some(_)) if self.class == Class::Join => Ok(()),
             (theirs, ours) if theirs == ours => Ok(()),
             _ => Err(Refusal::ForeignCluster),
@@ -163,9 +166,6 @@ mod tests {
         assert_eq!(caller(foreign, Class::Join, None).check(us), Err(Refusal::ForeignCluster));
         assert_eq!(caller(None, Class::Forward, Some(1)).check(us), Err(Refusal::ForeignCluster));
         assert_eq!(caller(None, Class::Join, None).check(us), Ok(()));
-        assert_eq!(
-            caller(None, Class::Join, None).check(Local { cluster: None, ..us }),
-            Err(Refusal::NotJoined)
-        );
+        assert_eq!(caller(Some(ours), Class::Raft, Some(3)).check(Local { cluster: None, ..us }), Ok(()));
     }
 }

@@ -17,7 +17,7 @@ use crate::{
     codec,
     election::PreVote,
     membership::{Change, MembershipError},
-    replica::{KeyCallError, KeyRequest, KeyStatus, Report, TransferError},
+    replica::{KeyCallError, KeyRequest, KeyStatus, Report, TransferError, Vacancy},
     status::NodeStatus,
     store::checksums::Checksums,
     types::{Member, TypeConfig, Vote},
@@ -166,6 +166,8 @@ pub enum Response {
         /// The voters that the node can call, including itself.
         reaches: BTreeSet<u64>,
     },
+    /// Answers [`Request::Cluster`] if the node has no cluster yet. An older release cannot read it, and asks again.
+    Empty(Vacancy),
 }
 
 pub fn encode<T: Serialize>(message: &T) -> Bytes {

@@ -70,6 +70,12 @@ impl Server {
             )),
         }
     }
+
+    /// Returns when the port is free.
+    pub async fn stop(mut self) {
+        self.task.abort();
+        let _ = (&mut self.task).await;
+    }
 }
 
 impl Drop for Server {

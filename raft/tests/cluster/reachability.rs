@@ -4,11 +4,11 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use orc_domain::{NodeId, Unavailable};
 use orc_raft::{
-    membership::MembershipError,
+    membership::{Change, MembershipError, Replacement},
     replica::{Mode, NotReady, TransferError},
     status::Role,
     transport::{
-        BoxFuture, Hello, Local, Refusal, Server, Service,
+        BoxFuture, Hello, Local, Peers, Refusal, Security, Server, Service,
         message::{Joiner, Request, Response},
     },
     types::Member,
@@ -67,6 +67,41 @@ async fn a_node_at_the_address_of_a_voter_neither_votes_nor_displaces_it() {
     // The voter still has its data, and returns at another address.
     cluster.restart(2).await;
     eventually("both vote", async || (votes(3) && votes(4)).then_some(())).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_silent_member_whose_address_leads_to_the_new_node_is_replaced() {
+    let mut cluster = Cluster::of(3).await;
+    let (leader, down) = (cluster.leader().await, cluster.follower().await);
+    let (leader, old) = (cluster.places[leader].node().clone(), cluster.places[down].id);
+    let peer_addr = cluster.places[down].node().advertised().to_owned();
+    let local = Local { node: 9, incarnation: Uuid::new_v4(), cluster: Some(leader.cluster()) };
+    let replace = async |successor, silence_min| {
+        let change = Change::Replace(Replacement { node: old, successor, silence_min, needed: Vec::new() });
+        let (peers, request) = (Peers::new(local, Security::default()), Request::Change(change));
+        match peers.ask_once(leader.advertised(), &request, Duration::from_secs(20)).await {
+            Ok(Response::Changed(result)) => result,
+            other => panic!("{other:?}"),
+        }
+    };
+    let not_displaced = Err(MembershipError::NotDisplaced { node: old });
+
+    // Node 9 advertises the address by mistake, first while the member runs and then while it is down.
+    let member = Member { peer_addr, incarnation: local.incarnation, ..Member::default() };
+    leader.add(Joiner { node: 9, member }).await.expect("the node is admitted");
+    assert_eq!(replace(9, Duration::ZERO).await, not_displaced);
+    cluster.places[down].kill();
+    assert_eq!(replace(9, Duration::ZERO).await, not_displaced);
+    assert_eq!(replace(leader.node().0, Duration::ZERO).await, not_displaced);
+
+    let (folder, address) = (cluster.root.path().join("node-4"), cluster.places[down].address.take());
+    let mut new = TestNode { id: 4, folder, address, replica: None };
+    new.start(new.options(Mode::Join(vec![leader.advertised().to_owned()]))).await;
+    done(new.node(), set("caught.up", "1")).await;
+    assert_eq!(new.node().displaced(), [NodeId(9), NodeId(old)]);
+    assert_eq!(replace(4, Duration::from_hours(1)).await, Err(MembershipError::NotSilent { node: old }));
+    assert_eq!(replace(4, Duration::ZERO).await, Ok(()));
+    eventually("the new node votes", async || leader.voters().contains(&NodeId(4)).then_some(())).await;
 }
 
 /// Forwards connections to a node, limiting each connection to `pace` bytes per millisecond.

@@ -7,6 +7,7 @@ mod census;
 mod cluster;
 mod failed_tests;
 mod journals;
+pub mod replacement;
 pub(crate) mod rules;
 mod run_warnings;
 mod scheduling;
