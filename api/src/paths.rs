@@ -380,6 +380,8 @@ routes! {
     CLUSTER_UPGRADE = "/api/v1/cluster/upgrade": POST [Operate];
     /// `GET` downloads a backup of the state as one file.
     CLUSTER_BACKUP = "/api/v1/cluster/backup": GET [Operate];
+    /// `GET` downloads an artifact, a cache or logs as the nodes store them, for a backup.
+    CLUSTER_BACKUP_FILE = "/api/v1/cluster/backup/files/{id}": GET [Operate];
     /// `GET` counts the runs and attempts of the last hour or day.
     ACTIVITY = "/api/v1/activity": GET [Read];
     /// `GET` reads the status of the system.

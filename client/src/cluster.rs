@@ -212,4 +212,12 @@ impl Cluster {
     pub async fn backup_stale(&self) -> Result<Download, Error> {
         Download::begin(&self.client, &format!("{}?consistency=stale", paths::CLUSTER_BACKUP)).await
     }
+
+    /// Starts downloading a file that a backup lists, in the format in which the nodes store it.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn backup_file(&self, id: &str) -> Result<Download, Error> {
+        Download::begin(&self.client, &paths::fill(paths::CLUSTER_BACKUP_FILE, id)).await
+    }
 }

@@ -215,6 +215,8 @@ pub enum StartError {
     },
     #[error("{path} is missing beside existing data, so the owner of this data is unknown; {REJOIN}")]
     IdentityMissing { path: PathBuf },
+    #[error("a restore has not finished {path}: wait for it, or delete that folder and restore again")]
+    Restoring { path: PathBuf },
     /// The header of a record is damaged, so all later entries would be lost too.
     #[error(
         "the log file {path} is damaged at byte {at}, so votes and acknowledged writes may be lost; {REJOIN}"
@@ -278,6 +280,7 @@ impl StartError {
             | StartError::Format { .. }
             | StartError::Identity { .. }
             | StartError::IdentityMissing { .. }
+            | StartError::Restoring { .. }
             | StartError::Log { .. }
             | StartError::LogLength { .. }
             | StartError::LogMissing { .. }

@@ -45,6 +45,15 @@ impl Identity {
         toml::from_str(&text).map(Some).map_err(|source| StartError::Identity { path, source: source.into() })
     }
 
+    /// Fails if a folder without an identity has data, or a restore that did not finish.
+    pub fn check_unused(data: &Path) -> Result<(), StartError> {
+        if data.join(super::store::GROUP).exists() {
+            return Err(StartError::IdentityMissing { path: data.join(FILE) });
+        }
+        let path = data.join(crate::backup::RESTORING);
+        if path.exists() { Err(StartError::Restoring { path }) } else { Ok(()) }
+    }
+
     /// Reads the identity of a data folder and checks that the folder belongs to this node. On first use, a
     /// new identity is written and synced. If `cluster_id` is `None`, the new identity gets a random cluster
     /// id.
@@ -67,9 +76,7 @@ impl Identity {
 
     fn create(data: &Path, node_id: u64, cluster_id: Option<Uuid>) -> Result<Identity, StartError> {
         let path = data.join(FILE);
-        if data.join(super::store::GROUP).exists() {
-            return Err(StartError::IdentityMissing { path });
-        }
+        Identity::check_unused(data)?;
         let cluster_id = cluster_id.unwrap_or_else(Uuid::new_v4);
         let identity = Identity { format: FORMAT, cluster_id, node_id, incarnation: Uuid::new_v4() };
         let text = toml::to_string(&identity).expect("four plain fields");

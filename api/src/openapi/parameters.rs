@@ -39,6 +39,7 @@ fn describe(segment_before: &str) -> (&'static str, SchemaFn, &'static str) {
         "components" => ("The id of the component.", of::<Name>, "trainer"),
         "messages" => ("The id of the message.", text, "$MESSAGE"),
         "artifacts" => ("The id of the artifact or cache.", text, "$ARTIFACT"),
+        "files" => ("The id under which the nodes store the file.", text, "$ARTIFACT"),
         "caches" => ("The id of the cache.", text, "$CACHE"),
         "workflows" | "hooks" => ("The name of the stored workflow.", of::<Name>, "release"),
         "{workflow}" => ("The id of the hook in the workflow's `triggers`.", text, "gitlab"),

@@ -12,7 +12,7 @@ use orc_domain::{ArtifactId, BadId};
 
 use crate::http::{call::Call, problem::Refusal};
 
-fn id_of(call: &Call) -> Result<ArtifactId, Refusal> {
+pub(crate) fn id_of(call: &Call) -> Result<ArtifactId, Refusal> {
     call.param("id")?
         .parse()
         .map_err(|error: BadId| Refusal::not_found(format!("there is no such file: {error}")))

@@ -1,9 +1,10 @@
 //! `GET /cluster/backup`: streams the state of this node at one log index as a file. A stalled reader is
 //! disconnected. The reader can tell from `Content-Length` that the file is incomplete.
 
-use std::{sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use futures::StreamExt;
 use orc_api::codes;
 use orc_domain::Unavailable;
 use orc_raft::{
@@ -18,6 +19,7 @@ use warp::{
 
 use crate::{
     Gateway,
+    artifacts::id_of,
     http::{
         call::{Call, Consistency},
         problem::Refusal,
@@ -91,6 +93,21 @@ async fn send(mut backup: Backup, pieces: Pieces) {
             Err(mpsc::error::SendTimeoutError::Closed(_)) => return,
         }
     }
+}
+
+/// `GET /cluster/backup/files/{id}`: sends a file as the nodes store it.
+pub async fn file(gateway: Arc<Gateway>, call: Call) -> Answered {
+    gateway.actors()?;
+    let id = id_of(&call)?;
+    let copy = gateway.artifacts.read_copy(id).await?;
+    let copy = copy.ok_or_else(|| Refusal::not_found(format!("the nodes store no file {id}")))?;
+    let mut blocks = parking_lot::Mutex::new(copy.blocks);
+    let body = futures::stream::poll_fn(move |context| {
+        blocks.get_mut().poll_next_unpin(context).map_err(io::Error::other)
+    });
+    Ok(Reply::ready(warp::reply::stream(body).into_response())
+        .header(header::CONTENT_TYPE, "application/octet-stream")
+        .header(header::CONTENT_LENGTH, &copy.bytes.to_string()))
 }
 
 impl From<BackupError> for Refusal {

@@ -143,6 +143,7 @@ static HANDLERS: &[((&str, &str), Handler)] = handlers! {
     CLUSTER_TIME => GET cluster::time::get, PUT cluster::time::advance;
     CLUSTER_UPGRADE => POST cluster::upgrade;
     CLUSTER_BACKUP => GET backup::backup;
+    CLUSTER_BACKUP_FILE => GET backup::file;
     WORKFLOWS_VALIDATE => POST validate::validate;
     WORKFLOWS => GET workflows::list, POST workflows::apply;
     WORKFLOW => GET workflows::get, PUT workflows::put, DELETE workflows::delete;

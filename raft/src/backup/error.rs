@@ -58,6 +58,11 @@ pub enum BackupError {
          backup's time, or restore without --cluster-key and set the secrets again"
     )]
     WrongKey { given: String, needed: String },
+    #[error(
+        "{path} lacks {count} of its files, such as {example}: take another backup, or pass --allow-missing to \
+         restore it without them"
+    )]
+    Incomplete { path: PathBuf, count: usize, example: String },
     #[error("the new data folder cannot be made")]
     Folder(#[source] StartError),
     #[error("the database that was in {path} does not open: take another backup")]
@@ -85,6 +90,7 @@ impl BackupError {
             | BackupError::Foreign { .. }
             | BackupError::Short { .. }
             | BackupError::Damaged { .. }
+            | BackupError::Incomplete { .. }
             | BackupError::TooNew { .. }
             | BackupError::Database { .. } => EXIT_DATA,
         }

@@ -11,11 +11,12 @@ mod make;
 mod read;
 mod restore;
 
+pub(crate) use self::restore::UNFINISHED as RESTORING;
 pub use self::{
     error::BackupError,
     make::{Backup, name_prefix, remove_unfinished},
-    read::verify,
-    restore::{Restored, restore, restore_with_key},
+    read::{list_files, verify},
+    restore::{CopyFiles, Restored, restore, restore_with_files, restore_with_key},
 };
 pub use crate::codec::{BackupEnd, BackupManifest, BackupPart};
 

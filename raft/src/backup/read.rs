@@ -7,8 +7,16 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use orc_domain::Artifact;
+
 use super::{BackupEnd, BackupError, BackupManifest, BackupPart, MAGIC, end_length, error::file};
-use crate::codec::{self, HEADER, Stored};
+use crate::{
+    codec::{self, HEADER, Stored},
+    store::{
+        files::{create_folder, remove_folder},
+        stored_files,
+    },
+};
 
 /// The size limit for a manifest. Valid manifests are smaller, because a database has only a few thousand
 /// files.
@@ -27,6 +35,17 @@ pub fn verify(path: &Path) -> Result<BackupManifest, BackupError> {
     let mut source = Source::open(path)?;
     source.take_files(|_| Ok((io::sink(), PathBuf::new())))?;
     Ok(source.manifest)
+}
+
+/// Lists the artifacts, caches and logs whose content a backup refers to. The state is unpacked into `scratch`, a new
+/// folder that is deleted afterwards. This call blocks.
+pub fn list_files(path: &Path, scratch: &Path) -> Result<Vec<Artifact>, BackupError> {
+    let mut source = Source::open(path)?;
+    let listed = source.unpack(scratch).and_then(|_| {
+        stored_files(scratch).map_err(|error| BackupError::rows(path, &source.manifest.maker(), error))
+    });
+    let removed = remove_folder(scratch).map_err(file(scratch));
+    listed.and_then(|files| removed.map(|()| files))
 }
 
 impl Source {
@@ -64,8 +83,21 @@ impl Source {
         &self.manifest
     }
 
+    /// Writes the files of the state into a new folder, and returns their paths.
+    pub(super) fn unpack(&mut self, folder: &Path) -> Result<Vec<PathBuf>, BackupError> {
+        create_folder(folder).map_err(file(folder))?;
+        let mut paths = Vec::new();
+        self.take_files(|part| {
+            let path = folder.join(&part.name);
+            let made = File::create_new(&path).map_err(file(&path))?;
+            paths.push(path.clone());
+            Ok((made, path))
+        })?;
+        Ok(paths)
+    }
+
     /// Copies each file to the writer that `open` returns, then compares the checksums.
-    pub(super) fn take_files<W: Write>(
+    fn take_files<W: Write>(
         &mut self,
         mut open: impl FnMut(&BackupPart) -> Result<(W, PathBuf), BackupError>,
     ) -> Result<(), BackupError> {

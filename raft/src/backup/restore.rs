@@ -6,11 +6,11 @@
 use std::{
     fs::{self, File},
     io,
-    path::{Path, PathBuf},
+    path::Path,
     time::SystemTime,
 };
 
-use orc_domain::{AccessCommand, Command, Note, Timestamp, Token};
+use orc_domain::{AccessCommand, Artifact, Command, Note, Timestamp, Token};
 use orc_runtime::tls::{ClusterKey, KEY_FILE};
 use uuid::Uuid;
 
@@ -27,7 +27,9 @@ use crate::{
 };
 
 /// The subfolder that holds the new data until the restore is complete.
-const UNFINISHED: &str = "restoring";
+pub(crate) const UNFINISHED: &str = "restoring";
+/// The folder of a node's copies of files.
+const ARTIFACTS: &str = "artifacts";
 
 #[derive(Debug)]
 pub struct Restored {
@@ -36,6 +38,8 @@ pub struct Restored {
     pub manifest: BackupManifest,
     /// The number of artifacts and caches that the backup lists without their content.
     pub artifact_count: u64,
+    /// The rows of those files.
+    pub files: Vec<Artifact>,
     /// The number of stored secrets. The credentials of a repository count as one.
     pub secret_count: usize,
     /// The number of those that the folder's key does not decrypt.
@@ -55,6 +59,20 @@ pub fn restore_with_key(
     node_id: u64,
     key: Option<&ClusterKey>,
 ) -> Result<Restored, BackupError> {
+    restore_with_files(path, data, node_id, key, &mut |_, _| Ok(()))
+}
+
+/// Writes the copies of the listed files into a folder that does not exist yet.
+pub type CopyFiles<'a> = &'a mut dyn FnMut(&[Artifact], &Path) -> Result<(), BackupError>;
+
+/// Like [`restore_with_key`]. The node can start only once `copy_files` has succeeded.
+pub fn restore_with_files(
+    path: &Path,
+    data: &Path,
+    node_id: u64,
+    key: Option<&ClusterKey>,
+    copy_files: CopyFiles<'_>,
+) -> Result<Restored, BackupError> {
     let source = Source::open(path)?;
     must_be_empty(data)?;
     let is_new = !data.exists();
@@ -63,6 +81,7 @@ pub fn restore_with_key(
     // Creating the subfolder fails if another restore is already using the data folder.
     fs::create_dir(&unfinished).map_err(file(&unfinished))?;
     let built = build(source, path, &unfinished, node_id, key).and_then(|restored| {
+        copy_files(&restored.files, &unfinished.join(ARTIFACTS))?;
         put_in_place(&unfinished, data)?;
         Ok(restored)
     });
@@ -104,15 +123,7 @@ fn build(
     let identity = Identity::open(data, node_id, None).map_err(BackupError::Folder)?;
     let folders = Folders::new(data.join(GROUP)).map_err(BackupError::Folder)?;
     let state = folders.next().map_err(file(data))?;
-    create_folder(&state).map_err(file(&state))?;
-    let mut files: Vec<PathBuf> = Vec::new();
-    source.take_files(|part| {
-        let path = state.join(&part.name);
-        let made = File::create_new(&path).map_err(file(&path))?;
-        files.push(path.clone());
-        Ok((made, path))
-    })?;
-    for path in files {
+    for path in source.unpack(&state)? {
         File::open(&path).and_then(|file| file.sync_all()).map_err(file(path))?;
     }
     let manifest = source.manifest().clone();
@@ -139,7 +150,8 @@ fn build(
         cluster_id: identity.cluster_id,
         node_id,
         manifest,
-        artifact_count: adopted.artifact_count,
+        artifact_count: adopted.files.len() as u64,
+        files: adopted.files,
         secret_count: adopted.key_ids.len(),
         unreadable_count,
     })
@@ -176,8 +188,8 @@ fn first_record(after: LogId, node_id: u64, cluster: Uuid) -> LogEntry {
 }
 
 fn put_in_place(unfinished: &Path, data: &Path) -> Result<(), BackupError> {
-    let key = unfinished.join(KEY_FILE).exists().then_some(KEY_FILE);
-    for name in key.into_iter().chain([GROUP, FILE]) {
+    let optional = [KEY_FILE, ARTIFACTS].into_iter().filter(|name| unfinished.join(name).exists());
+    for name in optional.chain([GROUP, FILE]) {
         let place = data.join(name);
         fs::rename(unfinished.join(name), &place).and_then(|()| sync_folder(data)).map_err(file(place))?;
     }

@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use orc_domain::AccessMode;
+use orc_domain::{AccessMode, Artifact};
 use rocksdb::{WriteBatch, WriteOptions};
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -101,6 +101,7 @@ pub(crate) fn adopt(
     if !manifest.describes(&position) || disk.hash_rows().map_err(AdoptError::Rows)? != position.hash {
         return Err(AdoptError::Rows(Corrupt { what: Kind::Position, why: Why::Parts }.into()));
     }
+    let files = disk.stored_files().map_err(AdoptError::Rows)?;
     position.reset_membership(node, member);
     let (mut writes, mut options) = (WriteBatch::default(), WriteOptions::default());
     writes.put(keys::POSITION, codec::encode(&position));
@@ -122,12 +123,27 @@ pub(crate) fn adopt(
     Ok(Adopted {
         needs_key,
         key_ids: secrets.chain(credentials).chain(settings).map(|sealed| sealed.key_id.to_string()).collect(),
-        artifact_count: state
-            .artifacts
-            .iter()
-            .filter(|(_, file)| file.content.is_some() && !file.is_expired)
-            .count() as u64,
+        files,
     })
+}
+
+/// The rows of a copied database that refer to content in the artifact store. This call blocks.
+pub(crate) fn stored_files(folder: &Path) -> Result<Vec<Artifact>, ReadError> {
+    let disk = StateDisk::open(folder)?;
+    disk.head()?;
+    disk.stored_files()
+}
+
+impl StateDisk {
+    fn stored_files(&self) -> Result<Vec<Artifact>, ReadError> {
+        let mut files = Vec::new();
+        self.each(keys::ARTIFACTS.live, |_, value| {
+            let file: Artifact = codec::decode(value)?;
+            files.extend(Some(file).filter(|file| file.content.is_some() && !file.is_expired));
+            Ok(())
+        })?;
+        Ok(files)
+    }
 }
 
 pub(crate) struct Adopted {
@@ -135,7 +151,7 @@ pub(crate) struct Adopted {
     pub needs_key: bool,
     /// For each secret, repository and sealed setting, the key that has encrypted it.
     pub key_ids: Vec<String>,
-    pub artifact_count: u64,
+    pub files: Vec<Artifact>,
 }
 
 #[derive(Debug)]

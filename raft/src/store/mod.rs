@@ -72,7 +72,7 @@ pub use self::{
 };
 pub(crate) use self::{
     compaction::Compaction,
-    copy::{AdoptError, StateCopy, adopt},
+    copy::{AdoptError, StateCopy, adopt, stored_files},
     folders::Folders,
     snapshot::read_manifest,
 };

@@ -52,7 +52,7 @@ fn checksum(index: u64, content: &[u8]) -> [u8; CHECKSUM] {
     crc32c::crc32c_append(crc32c::crc32c(&index.to_le_bytes()), content).to_le_bytes()
 }
 
-fn verify(index: u64, block: &[u8]) -> Result<(), CopyError> {
+pub(super) fn verify(index: u64, block: &[u8]) -> Result<(), CopyError> {
     match block.split_last_chunk() {
         Some((content, sum)) if checksum(index, content) == *sum => Ok(()),
         _ => Err(CopyError::Damaged),

@@ -1,6 +1,7 @@
 //! The store for artifacts and caches. The replicated state lists the files. Their bytes are on the disks of
 //! two nodes, or in an object store. See decisions 029 and 108.
 
+pub mod backup;
 mod bucket;
 mod census;
 pub mod checkpoints;

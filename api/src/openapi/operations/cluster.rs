@@ -32,6 +32,12 @@ fn whole() -> Vec<Operation> {
             .option("--output orc.backup")
             .empty(200, "A [backup](/docs/operations/backup) of the whole state.")
             .or("application/octet-stream", binary),
+        get(CLUSTER_BACKUP_FILE, "downloadBackupFile", "Download a stored file")
+            .about("`orc cluster backup --files` calls this for each file that the backup of the state lists.")
+            .option("--output stored")
+            .empty(200, "The file in the format of a node's folder `artifacts`.")
+            .or("application/octet-stream", binary)
+            .fails(&[410]),
         post(CLUSTER_SNAPSHOT, "createRaftSnapshot", "Take a Raft snapshot")
             .about("The node that answers takes the snapshot.")
             .ok::<SnapshotMade>("The log index of the snapshot."),

@@ -86,7 +86,7 @@ operate      -   PATCH      repos/:none
 operate      -   DELETE     repos/:none
 operate      -   PUT,DELETE repos/:none/environments/:none
 operate      -   PUT        cluster/config cluster/time
-operate      -   GET        cluster/backup
+operate      -   GET        cluster/backup cluster/backup/files/:artifact
 operate      -   POST       cluster/nodes cluster/nodes/:node/promote cluster/transfer-leadership
 operate      -   POST       cluster/snapshot cluster/upgrade
 admin        -   GET,PUT,DELETE identity
