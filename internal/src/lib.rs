@@ -3,6 +3,7 @@
 pub mod actions;
 pub mod commit_order;
 pub mod commit_status;
+pub mod derived_credential;
 pub mod failure_cause;
 pub mod git_host;
 pub mod git_protocol;

@@ -93,7 +93,11 @@ impl Gateway {
             Kind::Local => {
                 let hash = *self.authorizer.local_key.lock();
                 let is_own = hash.is_some_and(|hash| credentials::matches(text, &hash));
-                return Some(if is_own { Ok(Principal::Local) } else { Err(Reason::Unknown) });
+                return Some(if is_own {
+                    Ok(Principal::Local)
+                } else {
+                    self.identify_key_holder(&credential, text)
+                });
             }
             _ => return Some(Err(Reason::Malformed)),
         };
@@ -122,6 +126,7 @@ impl Gateway {
             Principal::Token(token) => {
                 self.check_token(&*self.cluster.token(&token.id).ok_or(Reason::Unknown)?)
             }
+            Principal::KeyHolder { key, ends_at } => self.check_key_holder(*key, *ends_at),
             Principal::Task(grant) if !grant.is_current(self) => Err(Reason::AttemptEnded),
             Principal::Task(_) | Principal::Local => Ok(()),
         }

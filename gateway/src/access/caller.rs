@@ -6,7 +6,8 @@ use std::sync::{
 };
 
 use orc_api::routes::Endpoint;
-use orc_domain::{AccessRole, AccessToken, Idempotency, LOCAL_NAME, Text};
+use orc_domain::{AccessRole, AccessToken, Idempotency, LOCAL_NAME, Text, Timestamp};
+use orc_runtime::tls::KeyId;
 use orc_services::access::covers;
 
 pub use crate::access::task::TaskGrant;
@@ -24,6 +25,11 @@ pub enum Principal {
     Task(Arc<TaskGrant>),
     /// This node's local key, which has the rights of an admin.
     Local,
+    /// A program that has the cluster key. It counts as the local key of any node.
+    KeyHolder {
+        key: KeyId,
+        ends_at: Timestamp,
+    },
 }
 
 /// The caller of one call. It holds no secret, and is cheap to clone.
@@ -64,7 +70,7 @@ impl Caller {
     pub fn name(&self) -> Option<&str> {
         match &self.principal {
             Principal::Token(token) => Some(&token.name),
-            Principal::Local => Some(LOCAL_NAME),
+            Principal::Local | Principal::KeyHolder { .. } => Some(LOCAL_NAME),
             Principal::Anonymous | Principal::Task(_) => None,
         }
     }
@@ -80,7 +86,7 @@ impl Caller {
     }
 
     pub fn is_local(&self) -> bool {
-        matches!(self.principal, Principal::Local)
+        matches!(self.principal, Principal::Local | Principal::KeyHolder { .. })
     }
 
     pub fn token(&self) -> Option<&AccessToken> {
@@ -110,7 +116,7 @@ impl Caller {
                 !need.requires_role() || token.roles.iter().any(|role| covers(*role, need))
             }
             Principal::Task(_) => !need.requires_role(),
-            Principal::Local => true,
+            Principal::Local | Principal::KeyHolder { .. } => true,
         }
     }
 
@@ -133,7 +139,7 @@ impl Caller {
             Principal::Token(token) if token.roles == [AccessRole::Worker] => false,
             Principal::Token(token) => !(token.limits.workflows.is_empty() && token.limits.keys.is_empty()),
             Principal::Task(_) => true,
-            Principal::Anonymous | Principal::Local => false,
+            Principal::Anonymous | Principal::Local | Principal::KeyHolder { .. } => false,
         }
     }
 

@@ -38,7 +38,7 @@ impl Gateway {
                 identity.repo_permissions = token::repository_permissions(&self.cluster, row);
             }
             Principal::Task(_) => identity.kind = CallerKind::Task,
-            Principal::Local => {
+            Principal::Local | Principal::KeyHolder { .. } => {
                 (identity.kind, identity.info.roles) = (CallerKind::Local, vec![TokenRole::Admin])
             }
         }

@@ -130,6 +130,7 @@ impl Gateway {
         let delay = match &caller.principal {
             Principal::Anonymous | Principal::Local => None,
             Principal::Task(_) => Some(ATTEMPT_INTERVAL),
+            Principal::KeyHolder { .. } => Some(EXPIRY_INTERVAL),
             Principal::Token(token) => {
                 let left = Duration::from_millis(token.expires_at?.0.saturating_sub(self.cluster.now().0));
                 (left <= horizon).then(|| left.min(EXPIRY_INTERVAL))

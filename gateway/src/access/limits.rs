@@ -52,7 +52,7 @@ impl<'a> Reach<'a> {
             Principal::Task(grant) => {
                 Reach { started: &grant.start, controlled: &[], keys: &grant.state, events: &grant.events }
             }
-            Principal::Anonymous | Principal::Local => Reach::default(),
+            Principal::Anonymous | Principal::Local | Principal::KeyHolder { .. } => Reach::default(),
         }
     }
 

@@ -8,6 +8,7 @@ pub mod fuzzing;
 pub(crate) mod grants;
 pub(crate) mod identity;
 pub(crate) mod invitations;
+mod key_holder;
 pub(crate) mod lifetime;
 mod limits;
 pub(crate) mod mode;

@@ -13,6 +13,7 @@ use warp::http::header::CACHE_CONTROL;
 
 use crate::{
     Gateway,
+    access::Principal,
     http::{
         call::Call,
         paging,
@@ -26,7 +27,7 @@ const TTL_DEFAULT: Duration = Duration::from_hours(90 * 24);
 pub(super) const TTL_MIN: Duration = Duration::from_secs(1);
 const TTL_MAX: Duration = Duration::from_hours(3_650 * 24);
 
-/// `POST /access/tokens`
+/// `POST /access/tokens`: a holder of the cluster key gets the same token each time that it repeats the call.
 pub async fn create(gateway: Arc<Gateway>, call: Call) -> Answered {
     let request: CreateToken = call.json()?;
     let roles = roles(&request)?;
@@ -36,7 +37,7 @@ pub async fn create(gateway: Arc<Gateway>, call: Call) -> Answered {
     let (roles, repositories) = place_roles(roles, &request.repos);
     let generated = generate(Kind::Token, "");
     let id = generated.id.parse().expect("a generated id is valid");
-    let new = NewToken {
+    let mut new = NewToken {
         id,
         name: request.name.into(),
         hash: TokenHash(generated.hash),
@@ -52,10 +53,22 @@ pub async fn create(gateway: Arc<Gateway>, call: Call) -> Answered {
     }
     let mut created = TokenCreated::default();
     created.rules_raised = gateway.enable_access_rules().await?;
+    let mut text = generated.text;
+    if matches!(call.caller.principal(), Principal::KeyHolder { .. }) {
+        gateway.cluster.read_barrier().await?;
+        if let Some((row, text)) = gateway.earlier_token(&new) {
+            return Ok(show_secret(&gateway, created, &row, text).replayed(true));
+        }
+        text = gateway.derive_token(&mut new).unwrap_or(text);
+    }
     let (row, rev) = gateway.add_credential(&call, id, AccessCommand::AddToken(new)).await?;
-    (created.token, created.info) = (generated.text, view(&gateway.cluster, &row));
-    let location = paths::fill(paths::ACCESS_TOKEN, id.as_str());
-    Ok(Reply::json(&created).created(&location).header(CACHE_CONTROL, "no-store").rev(rev))
+    Ok(show_secret(&gateway, created, &row, text).rev(rev))
+}
+
+fn show_secret(gateway: &Gateway, mut created: TokenCreated, row: &AccessToken, text: String) -> Reply {
+    (created.token, created.info) = (text, view(&gateway.cluster, row));
+    let location = paths::fill(paths::ACCESS_TOKEN, row.id.as_str());
+    Reply::json(&created).created(&location).header(CACHE_CONTROL, "no-store")
 }
 
 /// `GET /access/tokens`
