@@ -6,11 +6,15 @@ use orc_client::{
     Client, ClientBuilder,
     contexts::{Context, Contexts, NONE},
 };
+use orc_internal::derived_credential::DerivedCredential;
+use orc_runtime::tls::ClusterKey;
 
-use crate::{Failure, Global, signals::advise_on_signal};
+use crate::{Failure, Global, args::values, signals::advise_on_signal};
 
 /// The time limit of a call, including all retries. It is long enough to outlast a leader election.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the credential of `--cluster-key` is valid. It must outlast a large backup.
+const KEY_CREDENTIAL_TTL: Duration = Duration::from_hours(24);
 
 /// Creates a client for interactive commands. A request fails immediately if all nodes refuse the connection.
 pub(super) fn client(global: &Global) -> Result<Client, Failure> {
@@ -52,6 +56,11 @@ impl Target {
             credentials,
             context: name,
         };
+        if let Some(file) = &global.cluster_key {
+            named_addresses(global)?;
+            let credentials = key_credentials(global, file)?;
+            return Ok(Target { addresses: global.addr.clone(), credentials, context: None });
+        }
         if let Some(context) = explicit_context(global)? {
             let addresses = if global.addr_origin == "--addr" { named_addresses(global)? } else { &[] };
             let credentials = Client::builder().context(&context);
@@ -66,6 +75,21 @@ impl Target {
         }
         Ok(Target { addresses: global.addr.clone(), credentials: Client::builder(), context: None })
     }
+}
+
+/// The key itself stays in this process. `ORC_CA` comes first, for nodes that serve the operator's own certificate.
+fn key_credentials(global: &Global, file: &Path) -> Result<ClientBuilder, Failure> {
+    if global.local.is_some() || global.context.is_some() {
+        return Err(Failure::Usage(
+            "--cluster-key excludes --local and --context: use one of them".to_owned(),
+        ));
+    }
+    let key = ClusterKey::read(file).map_err(|error| Failure::Usage(format!("--cluster-key: {error}")))?;
+    let derived =
+        DerivedCredential::of_administrator(values::now_ms() / 1_000 + KEY_CREDENTIAL_TTL.as_secs());
+    let builder = Client::builder().token(derived.text(&key.derive(&derived.purpose()).bytes));
+    let has_authority = std::env::var_os("ORC_CA").is_some_and(|ca| !ca.is_empty());
+    Ok(if has_authority { builder } else { builder.ca(key.authority_pem()) })
 }
 
 /// Returns the context of `--local` or `--context`. It replaces the addresses and the token in the environment.

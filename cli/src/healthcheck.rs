@@ -37,12 +37,16 @@ pub(super) async fn run(global: &Global, args: &HealthArgs) -> Result<(), Failur
 }
 
 fn client(global: &Global) -> Result<Client, Failure> {
-    let builder = Client::builder().timeout(global.timeout.unwrap_or(TIMEOUT));
+    let timeout = global.timeout.unwrap_or(TIMEOUT);
+    let builder = Client::builder().timeout(timeout);
     let builder = match crate::connect::explicit_context(global)? {
         Some(context) if global.addr_origin == "--addr" => {
             builder.context(&context).nodes(global.addr.first())
         }
         Some(context) => builder.context(&context),
+        None if global.cluster_key.is_some() => {
+            crate::connect::Target::select(global)?.credentials.timeout(timeout).nodes(global.addr.first())
+        }
         None => builder.nodes(global.addr.first()),
     };
     Ok(builder.build()?)

@@ -111,6 +111,9 @@ pub struct Global {
     /// Acts as the administrator of the running node that has this data folder
     #[arg(long, global = true, env = "ORC_LOCAL", value_name = "DIR")]
     pub local: Option<std::path::PathBuf>,
+    /// Acts as an administrator of the cluster that has this key, at the addresses of --addr
+    #[arg(long, global = true, value_name = "FILE")]
+    pub cluster_key: Option<std::path::PathBuf>,
     /// Output format
     #[arg(short, long, global = true, env = "ORC_OUTPUT", value_enum, default_value_t = Format::Table)]
     pub output: Format,

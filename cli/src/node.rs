@@ -1,10 +1,11 @@
 //! The command line delegates two operations to the `node` package: running a node, and reading backups
 //! offline. The binary supplies the implementation, so this crate does not depend on consensus or storage.
 
-use std::{error::Error, path::Path};
+use std::{error::Error, io, path::Path};
 
 use futures::future::BoxFuture;
 use orc_client::wire::Timestamp;
+use orc_domain::Artifact;
 use orc_runtime::tls::ClusterKey;
 use serde::Serialize;
 
@@ -15,9 +16,18 @@ pub trait NodeProcess: Sync {
     fn serve<'a>(&'a self, verbose: u8, args: &'a ServerArgs) -> BoxFuture<'a, Result<(), Failure>>;
     /// Verifies a whole backup file. This call blocks.
     fn verify_backup(&self, file: &Path) -> Result<BackupSummary, Failure>;
-    /// Creates the data folder of a new cluster from a backup. This call blocks.
-    fn restore_backup(&self, args: &RestoreArgs, key: Option<&ClusterKey>)
-    -> Result<RestoredFolder, Failure>;
+    /// Lists the files whose content a backup refers to. It needs the new folder `scratch` meanwhile. This call blocks.
+    fn list_backup_files(&self, file: &Path, scratch: &Path) -> Result<Vec<Artifact>, Failure>;
+    /// Verifies the copy of such a file, and makes it durable. This call blocks.
+    fn verify_copy(&self, path: &Path, file: &Artifact) -> io::Result<()>;
+    /// Creates the data folder of a new cluster from a backup, and from the folder with the `copies` of its files.
+    /// This call blocks.
+    fn restore_backup(
+        &self,
+        args: &RestoreArgs,
+        copies: Option<&Path>,
+        key: Option<&ClusterKey>,
+    ) -> Result<RestoredFolder, Failure>;
 }
 
 /// A node error and its exit code.
@@ -51,6 +61,8 @@ pub struct RestoredFolder {
     pub backup: BackupSummary,
     /// The number of artifacts and caches that the backup lists without their content.
     pub artifact_count: u64,
+    /// The number of those whose content was restored.
+    pub restored_count: u64,
     /// Includes the credentials of repositories.
     pub secret_count: usize,
     pub unreadable_count: usize,

@@ -41,6 +41,10 @@ pub struct ServerArgs {
     /// Creates a new cluster; ignored if the data folder already belongs to a cluster
     #[arg(long)]
     pub bootstrap: bool,
+    /// Number of nodes in --join, which then names all nodes. They create a cluster once all of them are empty, choose
+    /// their own ids, and replace a dead member at their address
+    #[arg(long, value_name = "N", conflicts_with = "bootstrap")]
+    pub bootstrap_expect: Option<String>,
     /// Joins a cluster through the peer address of any member. A node that is already a member uses the
     /// addresses to find nodes that have moved, and stops if they belong to another cluster
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',', conflicts_with = "bootstrap")]
@@ -50,7 +54,7 @@ pub struct ServerArgs {
     pub access: Option<String>,
     /// File with the cluster key [default: cluster.pem in the data folder]
     #[arg(long, value_name = "FILE")]
-    pub cluster_key: Option<String>,
+    pub cluster_key: Option<PathBuf>,
     /// Invitation from `orc cluster invite`, with which a joining node gets the cluster key. ORC_INVITE keeps
     /// it out of the process list
     #[arg(long, value_name = "INVITATION")]

@@ -1,7 +1,7 @@
 //! Implements the commands that need the node's code: `orc server` and the commands that verify and restore
 //! backups.
 
-use std::path::Path;
+use std::{io, path::Path};
 
 use futures::future::BoxFuture;
 use orc_cli::{
@@ -10,16 +10,16 @@ use orc_cli::{
     note, stop_requested,
 };
 use orc_client::wire::Timestamp;
-use orc_domain::NodeId;
+use orc_domain::{Artifact, NodeId};
 use orc_raft::backup::{self, BackupError, BackupManifest};
 use orc_runtime::tls::ClusterKey;
-use orc_services::settings::Secrets;
+use orc_services::{artifacts::backup::verify_copy, settings::Secrets};
 use orc_workflow::text;
 use serde_json::Value;
 
 use crate::{
     config::{self, ConfigErrors, Layer, Layers, ServerConfig},
-    server,
+    restored_files, server,
 };
 
 /// The implementation of [`NodeProcess`] that the `orc` binary passes to the command-line interface.
@@ -34,18 +34,34 @@ impl NodeProcess for Process {
         Ok(summary(&backup::verify(file).map_err(backup_failure)?))
     }
 
+    fn list_backup_files(&self, file: &Path, scratch: &Path) -> Result<Vec<Artifact>, Failure> {
+        backup::list_files(file, scratch).map_err(backup_failure)
+    }
+
+    fn verify_copy(&self, path: &Path, file: &Artifact) -> io::Result<()> {
+        verify_copy(path, file)
+    }
+
     fn restore_backup(
         &self,
         args: &RestoreArgs,
+        copies: Option<&Path>,
         key: Option<&ClusterKey>,
     ) -> Result<RestoredFolder, Failure> {
-        let restored = backup::restore_with_key(&args.file, &args.data_dir, args.node_id, key)
-            .map_err(backup_failure)?;
+        let mut restored_count = 0;
+        let mut copy_files = |files: &[Artifact], to: &Path| {
+            let Some(from) = copies else { return Ok(()) };
+            restored_files::copy(files, from, to, args.allow_missing).map(|count| restored_count = count)
+        };
+        let restored =
+            backup::restore_with_files(&args.file, &args.data_dir, args.node_id, key, &mut copy_files)
+                .map_err(backup_failure)?;
         Ok(RestoredFolder {
             node: NodeId(restored.node_id).to_string(),
             cluster_id: restored.cluster_id.to_string(),
             backup: summary(&restored.manifest),
-            artifact_count: restored.artifact_count,
+            artifact_count: restored.artifact_count - restored_count,
+            restored_count,
             secret_count: restored.secret_count,
             unreadable_count: restored.unreadable_count,
         })
@@ -140,6 +156,7 @@ fn of_flags(args: &ServerArgs) -> Result<Layer, ConfigErrors> {
     if !wrong.is_empty() {
         return Err(ConfigErrors(wrong));
     }
+    let cluster_key = args.cluster_key.as_ref().map(|path| path.display().to_string());
     let texts = [
         ("node-id", &args.node_id),
         ("data-dir", &args.data_dir),
@@ -148,7 +165,8 @@ fn of_flags(args: &ServerArgs) -> Result<Layer, ConfigErrors> {
         ("advertise", &args.advertise),
         ("public-url", &args.public_url),
         ("access", &args.access),
-        ("cluster-key", &args.cluster_key),
+        ("cluster-key", &cluster_key),
+        ("bootstrap-expect", &args.bootstrap_expect),
         ("invite", &args.invite),
         ("preset", &args.preset),
         ("secrets-file", &args.secrets_file),

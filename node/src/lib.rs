@@ -5,6 +5,7 @@ pub mod config;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
 mod health;
+mod restored_files;
 pub mod server;
 
 use std::{process::ExitCode, time::Duration};

@@ -21,9 +21,9 @@ use crate::{
 
 #[derive(Debug, Subcommand)]
 pub enum TokenCommand {
-    /// Creates a token and prints it. It cannot be shown again
+    /// Creates a token and prints it. Only with --cluster-key does the same command print it again
     #[command(
-        after_help = "Examples:\n  orc --local data token create ann --role admin\n  orc token create web --role developer --repos 'web/*'\n  orc token create ci --role starter --workflows 'deploy-*' --ttl 30d --export\n  orc token create gpu --role worker --actions 'train_*' --out gpu.token"
+        after_help = "Examples:\n  orc --local data token create ann --role admin\n  orc token create web --role developer --repos 'web/*'\n  orc token create ci --role starter --workflows 'deploy-*' --ttl 30d --export\n  orc token create gpu --role worker --actions 'train_*' --out gpu.token\n  orc token create pool --role worker --cluster-key cluster.pem --addr https://orc:7420"
     )]
     Create(Box<CreateArgs>),
     /// Lists the valid tokens, without their secrets
@@ -146,7 +146,12 @@ async fn create(global: &Global, out: &Out, client: &Client, mut args: CreateArg
         return out.text(&text);
     }
     out.item(&created, token, || text)?;
-    out.hint(&format!("{summary}; it cannot be shown again"));
+    let again = if global.cluster_key.is_some() {
+        "the same command shows it again"
+    } else {
+        "it cannot be shown again"
+    };
+    out.hint(&format!("{summary}; {again}"));
     let fingerprint = ca.as_deref().filter(|_| addresses.starts_with("https://")).and_then(tls::fingerprint);
     let pin = fingerprint.map(|fingerprint| format!(" --fingerprint {fingerprint}")).unwrap_or_default();
     out.hint(&format!("put it into ORC_TOKEN, or paste it into: orc login {addresses}{pin}"));

@@ -57,7 +57,9 @@ fn read(words: &[OsString]) -> Result<Cli, clap::Error> {
     let mut cli = Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
     // A flag that names a cluster comes before `ORC_LOCAL`.
     if local_source == Some(ValueSource::EnvVariable)
-        && (addr_source == Some(ValueSource::CommandLine) || cli.global.context.is_some())
+        && (addr_source == Some(ValueSource::CommandLine)
+            || cli.global.context.is_some()
+            || cli.global.cluster_key.is_some())
     {
         cli.global.local = None;
     }

@@ -138,8 +138,9 @@ fn select_cluster(global: &Global, args: BenchArgs) -> Result<Options, Failure> 
     let Target { addresses, credentials, .. } = Target::select(global)?;
     let local = global.local.iter().flat_map(|folder| ["--local".into(), folder.into()]);
     let context = global.context.iter().flat_map(|name| ["--context".into(), name.into()]);
+    let key = global.cluster_key.iter().flat_map(|file| ["--cluster-key".into(), file.into()]);
     let options = options(args, addresses, !global.quiet).map_err(Failure::Usage)?;
-    Ok(Options { credentials, worker_flags: local.chain(context).collect(), ..options })
+    Ok(Options { credentials, worker_flags: local.chain(context).chain(key).collect(), ..options })
 }
 
 /// Builds the options from the flags. If flags contradict each other, the error names them.

@@ -17,6 +17,7 @@ use serde::Serialize;
 use tempfile::NamedTempFile;
 use tokio::{fs::File, io::AsyncWriteExt};
 
+use super::{backup_files, backup_series};
 use crate::{
     BackupSummary, Failure, Global, NodeProcess, Out, RestoredFolder,
     args::values::{counted, read_text},
@@ -31,16 +32,23 @@ const SECRETS_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 pub struct BackupArgs {
-    /// File to write; - is stdout
-    file: PathBuf,
+    /// File to write; - is stdout. With --files, the folder that holds the backups
+    pub(super) file: PathBuf,
+    /// Also saves artifacts, caches and logs. Each backup is a new subfolder, which shares its files with earlier ones
+    #[arg(long)]
+    files: bool,
+    /// Keeps this many complete backups of the cluster in the folder, and deletes older ones
+    #[arg(long, value_name = "N", requires = "files", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(super) keep: Option<u32>,
     /// Backs up the node's local state, even if the node lags behind or the cluster has no leader
     #[arg(long)]
-    stale: bool,
+    pub(super) stale: bool,
 }
 
 #[derive(Debug, Clone, Args)]
 pub struct RestoreArgs {
-    /// File written by `orc cluster backup`; - is stdin
+    /// File or folder written by `orc cluster backup`; - is stdin. Of a folder with several backups, the newest
+    /// complete one is restored
     pub file: PathBuf,
     /// Data folder to create; an existing folder must be empty
     #[arg(long, value_name = "DIR")]
@@ -51,6 +59,9 @@ pub struct RestoreArgs {
     /// The cluster.pem of the backup's time, which is checked and copied into the folder
     #[arg(long, value_name = "FILE")]
     pub cluster_key: Option<PathBuf>,
+    /// Restores a folder although some of its artifacts, caches or logs are missing or damaged
+    #[arg(long)]
+    pub allow_missing: bool,
 }
 
 /// The JSON output of `orc cluster backup`.
@@ -74,6 +85,7 @@ struct RestoreOutput<'a> {
     node: String,
     new_cluster_id: String,
     artifacts_not_included: u64,
+    artifacts_restored: u64,
     secrets: usize,
     secrets_unreadable: usize,
     #[serde(flatten)]
@@ -88,18 +100,25 @@ pub(crate) async fn backup(
     args: &BackupArgs,
 ) -> Result<(), Failure> {
     let file = &args.file;
+    if args.files {
+        backup_files::run(global, out, cluster, node, args).await?;
+        return report_omissions(global, out, None).await;
+    }
     if is_dash(file) {
         stream(out, cluster, args).await?;
         return report_omissions(global, out, artifact_count(cluster).await).await;
     }
     if file.is_dir() {
-        return Err(Failure::Usage(format!("{} is a folder: name the file to write", file.display())));
+        return Err(Failure::Usage(format!(
+            "{} is a folder: name the file to write, or add --files",
+            file.display()
+        )));
     }
     if file.exists() {
         confirm(global, &format!("{} already exists. Replace it?", file.display()))?;
     }
     let summary = tokio::select! {
-        written = write(global, out, cluster, node, args) => written?,
+        written = write(global, out, cluster, node, file, args.stale) => written?,
         () = interrupted() => {
             note("interrupted: no file was written");
             return Err(Failure::Interrupted);
@@ -142,7 +161,11 @@ async fn artifact_count(cluster: &Cluster) -> Option<u64> {
 }
 
 async fn report_omissions(global: &Global, out: &Out, artifacts: Option<u64>) -> Result<(), Failure> {
-    report_artifacts(out, artifacts.unwrap_or(0), "copy the folder `artifacts` of every node too");
+    report_artifacts(
+        out,
+        artifacts.unwrap_or(0),
+        "use --files, or copy the folder `artifacts` of every node too",
+    );
     if may_have_secrets(global).await? {
         out.hint("stored secrets are encrypted: keep a copy of today's cluster.pem, apart from the backup");
     }
@@ -175,15 +198,16 @@ async fn may_have_secrets(global: &Global) -> Result<bool, Failure> {
 
 /// Downloads the backup to a temporary file. The target file is replaced only after the download is complete
 /// and its checksums are verified.
-async fn write(
+pub(super) async fn write(
     global: &Global,
     out: &Out,
     cluster: &Cluster,
     node: &'static dyn NodeProcess,
-    args: &BackupArgs,
+    file: &Path,
+    is_stale: bool,
 ) -> Result<BackupSummary, Failure> {
-    let mut backup = if args.stale { cluster.backup_stale().await? } else { cluster.backup().await? };
-    let part = PartialFile::beside(&args.file);
+    let mut backup = if is_stale { cluster.backup_stale().await? } else { cluster.backup().await? };
+    let part = PartialFile::beside(file);
     let file_error = |error: std::io::Error| Failure::file(&part.0, &error);
     // A backup contains payloads, so only its owner may read it.
     let created = File::options().write(true).create_new(true).mode(0o600).open(&part.0).await;
@@ -198,9 +222,9 @@ async fn write(
     to.sync_all().await.map_err(file_error)?;
     let path = part.0.clone();
     let backup = blocking(move || node.verify_backup(&path)).await??;
-    tokio::fs::rename(&part.0, &args.file).await.map_err(|error| Failure::file(&args.file, &error))?;
+    tokio::fs::rename(&part.0, file).await.map_err(|error| Failure::file(file, &error))?;
     // Also sync the folder, so that the file's new name survives a power failure.
-    let folder = args.file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let synced = StdFile::open(folder).and_then(|folder| folder.sync_all());
     synced.map_err(|error| Failure::file(folder, &error))?;
     Ok(backup)
@@ -244,11 +268,21 @@ pub(crate) async fn restore(
 ) -> Result<(), Failure> {
     let RestoreArgs { data_dir, node_id, .. } = args;
     let copy = if is_dash(&args.file) { Some(copy_of_stdin().await?) } else { None };
-    let file = copy.as_ref().map_or(args.file.as_path(), NamedTempFile::path).to_owned();
+    let given = copy.as_ref().map_or(args.file.as_path(), NamedTempFile::path);
+    let folder = given.is_dir().then(|| backup_series::select(given)).transpose()?;
+    let file = folder.as_ref().map_or_else(|| given.to_owned(), |folder| folder.join(backup_series::STATE));
+    let copies = folder.as_ref().map(|folder| folder.join(backup_series::COPIES));
     let wanted = RestoreArgs { file, ..args.clone() };
     let key = args.cluster_key.as_deref().map(read_key).transpose()?;
-    let RestoredFolder { node, cluster_id, backup: summary, artifact_count, secret_count, unreadable_count } =
-        blocking(move || node.restore_backup(&wanted, key.as_ref())).await??;
+    let RestoredFolder {
+        node,
+        cluster_id,
+        backup: summary,
+        artifact_count,
+        restored_count,
+        secret_count,
+        unreadable_count,
+    } = blocking(move || node.restore_backup(&wanted, copies.as_deref(), key.as_ref())).await??;
     let text = format!(
         "{}: cluster {cluster_id} of {node}, from rev {} of cluster {} · state hash {}",
         data_dir.display(),
@@ -261,11 +295,15 @@ pub(crate) async fn restore(
         node,
         new_cluster_id: cluster_id.clone(),
         artifacts_not_included: artifact_count,
+        artifacts_restored: restored_count,
         secrets: secret_count,
         secrets_unreadable: unreadable_count,
         summary,
     };
     out.item(&output, &cluster_id, || text)?;
+    if let Some(folder) = folder {
+        out.hint(&format!("restored {} with {}", folder.display(), counted(restored_count, "file", "files")));
+    }
     let advice = format!("first copy the old nodes' files into {}", data_dir.join("artifacts").display());
     report_artifacts(out, artifact_count, &advice);
     report_key(out, args.cluster_key.is_some(), secret_count, unreadable_count);
@@ -318,6 +356,8 @@ async fn copy_of_stdin() -> Result<NamedTempFile, Failure> {
     }
 }
 
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Failure> {
+pub(super) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Failure> {
     tokio::task::spawn_blocking(work).await.map_err(|error| Failure::Unexpected(error.to_string()))
 }

@@ -2,6 +2,8 @@
 //! shows and changes the cluster settings.
 
 pub(crate) mod backup;
+mod backup_files;
+mod backup_series;
 mod key;
 mod upgrade;
 
@@ -103,9 +105,9 @@ pub enum ClusterCommand {
         #[arg(value_parser = values::duration)]
         duration: Duration,
     },
-    /// Writes the state of a node to a file
+    /// Writes the state of a node to a file, or the state, artifacts and logs to a folder
     #[command(
-        after_help = "Examples:\n  orc cluster backup orc.backup\n  orc cluster backup orc.backup --stale --addr http://127.0.0.1:7421"
+        after_help = "Examples:\n  orc cluster backup orc.backup\n  orc cluster backup /backups --files --keep 7\n  orc cluster backup orc.backup --stale --addr http://127.0.0.1:7421"
     )]
     Backup(BackupArgs),
     /// Creates the data folder of a new cluster from a backup, without contacting any node

@@ -12,7 +12,7 @@ use orc_workflow::definition::suggest::did_you_mean;
 
 /// Names of the server settings, as in the configuration file. Command-line flags have the same names with
 /// `--` in front.
-pub(super) const KEYS: [&str; 76] = [
+pub(super) const KEYS: [&str; 78] = [
     "node-id",
     "data-dir",
     "listen",
@@ -24,7 +24,9 @@ pub(super) const KEYS: [&str; 76] = [
     "ui-dir",
     "trusted-proxies",
     "bootstrap",
+    "bootstrap-expect",
     "join",
+    "replace-after",
     "access",
     "cluster-key",
     "invite",

@@ -1,6 +1,7 @@
 //! The configuration of one server, from file, environment and flags.
 
 mod access;
+mod founding;
 mod layer;
 mod masking;
 #[cfg(feature = "integrations")]
@@ -14,6 +15,7 @@ mod storage;
 mod template;
 
 pub use access::{AccessConfig, CertificateFiles, HttpTls, Invitation};
+pub use founding::FoundingConfig;
 pub use layer::{Layer, Layers};
 pub(crate) use masking::without_credentials;
 pub use orc_services::settings::{ConfigErrors, Secrets};

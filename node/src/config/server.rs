@@ -9,10 +9,11 @@ use std::{
 use orc_domain::{ArtifactLimits, ClusterConfig, NodeId, Rules};
 use orc_raft::{codec::BATCH_BYTES_MAX, store::EventRetention};
 use rustix::process::{Resource, getrlimit};
-use serde_json::Value;
 use uuid::Uuid;
 
-use super::{AccessConfig, ConfigErrors, Layers, Preset, reader::Reader, storage::SnapshotPolicy};
+use super::{
+    AccessConfig, ConfigErrors, FoundingConfig, Layers, Preset, reader::Reader, storage::SnapshotPolicy,
+};
 use orc_cli::logging::LogFormat;
 use orc_gateway::settings::{Browsers, Network, PublicUrl, canonical_origin, host_name};
 use orc_services::health::{DiskLimits, default_memory_max};
@@ -39,6 +40,7 @@ pub struct ServerConfig {
     /// `host:port` at which other nodes reach this node.
     pub advertise_peer: String,
     pub start: Start,
+    pub founding: FoundingConfig,
     /// Initial settings of a cluster that this node bootstraps.
     pub cluster: ClusterConfig,
     /// The newest version of the state machine's rules that this node supports. If the node bootstraps a
@@ -154,6 +156,7 @@ impl ServerConfig {
             "an IP address or a network such as 10.0.0.0/8",
         );
         let start = reader.start();
+        let founding = reader.founding(&start);
         reader.check_advertised_address(&start, &advertise_peer);
         let (limits, raft, snapshot) = (reader.limits(), reader.raft(), reader.snapshot());
         let (task_logs, events, disk) = (reader.task_logs(), reader.events(), reader.disk());
@@ -181,6 +184,7 @@ impl ServerConfig {
             advertise_http,
             advertise_peer,
             start,
+            founding,
             cluster,
             rules,
             limits,
@@ -210,7 +214,7 @@ impl ServerConfig {
 
 impl Reader<'_> {
     fn node_id(&mut self) -> NodeId {
-        if self.layers.get("node-id").is_none() {
+        if ["node-id", "bootstrap-expect"].iter().all(|key| self.layers.get(key).is_none()) {
             self.errors.push("node-id is not set: give each node its own number, --node-id 1".to_owned());
         }
         NodeId(self.number("node-id", 1..=u64::from(u32::MAX)).unwrap_or(1))
@@ -334,47 +338,6 @@ impl Reader<'_> {
                 .push("data-dir is not set: say where this node keeps its data, --data-dir D".to_owned());
         }
         (PathBuf::new(), false)
-    }
-
-    fn start(&mut self) -> Start {
-        let bootstrap = match self.layers.get("bootstrap") {
-            None => false,
-            Some((Value::Bool(on), _)) => *on,
-            Some((value, origin)) => {
-                self.errors.push(format!("{origin}: must be true or false, not {value}"));
-                false
-            }
-        };
-        let join = self.join();
-        match (bootstrap, join.is_empty()) {
-            (true, false) => {
-                self.errors.push(
-                    "bootstrap and join exclude each other: one node founds the cluster, the others join it"
-                        .to_owned(),
-                );
-                Start::Bootstrap
-            }
-            (true, true) => Start::Bootstrap,
-            (false, false) => Start::Join(join),
-            (false, true) => Start::Existing,
-        }
-    }
-
-    fn join(&mut self) -> Vec<String> {
-        let texts = self.texts("join");
-        let origin = self.layers.get("join").map_or("join", |(_, origin)| origin);
-        for text in &texts {
-            let port = text
-                .rsplit_once(':')
-                .filter(|(host, _)| !host.is_empty())
-                .map(|(_, port)| port.parse::<u16>());
-            if !matches!(port, Some(Ok(_))) {
-                self.errors.push(format!(
-                    "{origin}: `{text}` is not a member's peer address such as 127.0.0.1:7520"
-                ));
-            }
-        }
-        texts
     }
 
     fn limits(&mut self) -> Limits {
@@ -503,7 +466,7 @@ fn default_connections(files: u64, memory_bytes: u64) -> u64 {
 mod tests {
     use super::*;
     use crate::config::{Layer, layer::KEYS};
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     fn flags(pairs: &[(&str, &str)]) -> Layer {
         let mut layer = Layer::default();

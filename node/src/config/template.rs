@@ -30,6 +30,7 @@ pub fn commented_file(layers: &Layers) -> Result<CommentedFile, ConfigErrors> {
         file.notes.push(format!("bootstrap is left out, because {why}"));
     }
     let missing = ["node-id", "data-dir"].into_iter().filter(|key| !given.contains_key(key));
+    let missing = missing.filter(|key| *key != "node-id" || !given.contains_key("bootstrap-expect"));
     file.notes.extend(missing.map(|key| format!("{key} is not set, and a node needs it")));
     for line in TEMPLATE.lines() {
         match setting_of(line).and_then(|key| given.remove_entry(key)) {
@@ -75,7 +76,10 @@ fn setting_of(line: &str) -> Option<&str> {
 }
 
 fn assignment(key: &str, value: &Value) -> Result<String, ConfigErrors> {
-    let number = value.as_str().filter(|_| key == "node-id").and_then(|text| text.parse().ok());
+    let number = value
+        .as_str()
+        .filter(|_| ["node-id", "bootstrap-expect"].contains(&key))
+        .and_then(|text| text.parse().ok());
     let value =
         number.map_or_else(|| toml::Value::try_from(value), |number| Ok(toml::Value::Integer(number)));
     let value =

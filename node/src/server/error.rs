@@ -51,6 +51,11 @@ pub enum ServerError {
          copy cluster.pem from a member into the data folder"
     )]
     NoClusterKey,
+    #[error(
+        "with access on, the nodes of --bootstrap-expect need the same key: create it with `orc cluster key new \
+         FILE`, and pass it to each node as --cluster-key"
+    )]
+    NoSharedKey,
     #[error("this cluster was founded with a key that is missing now: pass the same --cluster-key again")]
     FoundingWithoutKey,
     #[error("{0} is not the key of the cluster that made the invitation: delete the file, and start again")]
@@ -79,6 +84,7 @@ impl ServerError {
             ServerError::Settings(_)
             | ServerError::Key(_)
             | ServerError::NoClusterKey
+            | ServerError::NoSharedKey
             | ServerError::FoundingWithoutKey
             | ServerError::KeyOfOtherCluster(_)
             | ServerError::InviteWithoutJoin

@@ -1,6 +1,6 @@
 //! Starts the jobs of the services and the node.
 
-use std::{path::Path, sync::Arc};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use orc_actors::CoordinatorHandle;
 use orc_runtime::jobs::Jobs;
@@ -8,6 +8,7 @@ use orc_services::{
     Proposer, Services, artifacts,
     events::waiters,
     health::{DiskSpace, integrations::watch_bridges},
+    replica::replacement,
     repositories::intake,
     secrets, task_logs,
 };
@@ -54,5 +55,17 @@ pub(super) fn start_after_actors(
     });
     jobs.spawn("backups", services.cluster.clone(), move |cluster| {
         backups::run(cluster, folder.clone(), room.clone())
+    });
+}
+
+pub(super) fn start_replacement(
+    jobs: &Jobs,
+    services: &Services,
+    proposer: &Proposer,
+    after: Option<Duration>,
+) {
+    let Some(after) = after else { return };
+    jobs.spawn("replacement", (services.clone(), proposer.clone()), move |(services, proposer)| {
+        replacement::run(services, proposer, after)
     });
 }

@@ -51,6 +51,9 @@ async fn first_key(config: &ServerConfig) -> Result<Option<ClusterKey>, ServerEr
         }
         (_, Some(_), _) => Err(ServerError::InviteWithoutJoin),
         (Start::Existing, None, _) | (_, None, AccessMode::Open) => Ok(None),
+        (Start::Join(_), None, _) if config.founding.expected_count.is_some() => {
+            Err(ServerError::NoSharedKey)
+        }
         (Start::Join(_), None, _) => Err(ServerError::NoClusterKey),
         (Start::Bootstrap, None, _) => Ok(Some(ClusterKey::generate())),
     }

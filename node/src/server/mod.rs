@@ -11,6 +11,7 @@ mod error;
 #[cfg(feature = "integrations")]
 mod exporters;
 mod file_limit;
+mod founding;
 #[cfg(feature = "integrations")]
 mod git_hosts;
 mod jobs;
@@ -25,7 +26,13 @@ mod repository_copies;
 mod service_manager;
 mod statuses;
 
-use std::{future::Future, net::SocketAddr, path::Path, sync::Arc, time::Duration};
+use std::{
+    future::Future,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use orc_actors::{Handles, Options, Orchestrator, ReplyListener};
 use orc_domain::{AccessMode, ClusterConfig};
@@ -130,16 +137,16 @@ async fn run_with(
     let socket = listen::bind(address).await.map_err(|source| ServerError::Listen { address, source })?;
     let bound = socket.local_addr().unwrap_or(address);
     let http_addr = orc_runtime::net::with_bound_port(&config.advertise_http, bound);
+    let identity = Identity::read(&config.data_dir);
+    let is_first_start = matches!(identity, Ok(None));
+    founding::adopt_stored_id(&mut config, identity.ok().flatten());
     backups::remove_unfinished(&config.data_dir, config.node_id).await;
     let jobs = Jobs::default();
     let room = watch_disk_space(&jobs, config.data_dir.clone(), config.disk).await;
-    check_disk_space(&config, *room.borrow())?;
-    let mut disk_full = std::pin::pin!(disk_full(&config, room.clone()));
-    let is_first_start = matches!(Identity::read(&config.data_dir), Ok(None));
-    let pending_mode = bootstrap::pending_mode(&config, is_first_start).await?;
-    let answer_probes = |encryption| {
-        starting::run(&socket, config.limits.header_timeout, config.browsers.clone(), encryption)
-    };
+    check_disk_space(&config.data_dir, *room.borrow())?;
+    let mut disk_full = std::pin::pin!(disk_full(config.data_dir.clone(), room.clone()));
+    let (header_timeout, browsers) = (config.limits.header_timeout, config.browsers.clone());
+    let answer_probes = |encryption| starting::run(&socket, header_timeout, browsers.clone(), encryption);
     let trust = tokio::select! {
         opened = keys::open_cluster_key(&config, is_first_start) => opened?,
         // Only an invitation can take long. Other nodes let HTTPS clients wait for the certificate.
@@ -148,11 +155,19 @@ async fn run_with(
         }
         () = &mut shutdown => return Ok(()),
     };
+    let certificates = Certificates::open(&config, trust.as_ref()).await?;
+    let encryption = certificates::encryption(&config, certificates.as_deref());
+    let asks_peers = is_first_start && config.founding.expected_count.is_some();
+    tokio::select! {
+        decided = founding::decide(&mut config, is_first_start, trust.clone(), &jobs) => decided?,
+        // Other nodes decide at once, and must not drop a connection here.
+        never = answer_probes(&encryption), if asks_peers => match never {},
+        () = &mut shutdown => return Ok(()),
+    }
+    let pending_mode = bootstrap::pending_mode(&config, is_first_start).await?;
     if pending_mode.is_some() && trust.is_none() {
         return Err(ServerError::FoundingWithoutKey);
     }
-    let certificates = Certificates::open(&config, trust.as_ref()).await?;
-    let encryption = certificates::encryption(&config, certificates.as_deref());
     let mut options = replica_options(&config, http_addr.clone(), room.clone());
     (options.jobs, options.phases) = (jobs.clone(), phases.clone());
     (options.trust, options.founds_with_access) = (trust, pending_mode == Some(AccessMode::On));
@@ -167,7 +182,8 @@ async fn run_with(
     let excluded = replica.excluded();
     let public_url =
         config.public_url.clone().unwrap_or_else(|| PublicUrl::of_node(&http_addr, encryption.is_offered()));
-    let is_founder = pending_mode.is_some() || (is_first_start && config.start == Start::Bootstrap);
+    let begins_cluster = is_first_start || config.founding.expected_count.is_some();
+    let is_founder = pending_mode.is_some() || (begins_cluster && config.start == Start::Bootstrap);
     let parts = Parts { services, socket, room, certificates, public_url, jobs, is_founder };
     let node = Node::start(&config, parts)?;
     phases.end("services");
@@ -208,17 +224,17 @@ async fn blocking_io<T: Send + 'static>(
 }
 
 /// Fails if the disk is full, because the next write would terminate the process.
-fn check_disk_space(config: &ServerConfig, room: DiskSpace) -> Result<(), ServerError> {
+fn check_disk_space(folder: &Path, room: DiskSpace) -> Result<(), ServerError> {
     match room.stage() {
         Stage::Plenty | Stage::Low => Ok(()),
-        Stage::Out => Err(ServerError::DiskFull { folder: config.data_dir.clone(), room }),
+        Stage::Out => Err(ServerError::DiskFull { folder: folder.to_owned(), room }),
     }
 }
 
 /// Completes when the disk is full.
-async fn disk_full(config: &ServerConfig, mut room: watch::Receiver<DiskSpace>) -> ServerError {
+async fn disk_full(folder: PathBuf, mut room: watch::Receiver<DiskSpace>) -> ServerError {
     while room.changed().await.is_ok() {
-        if let Err(full) = check_disk_space(config, *room.borrow_and_update()) {
+        if let Err(full) = check_disk_space(&folder, *room.borrow_and_update()) {
             return full;
         }
     }
@@ -412,6 +428,7 @@ impl Node {
         });
         handles.start_jobs(&jobs, replica_adapter.clone(), replica_adapter);
         jobs::start_after_actors(&jobs, &services, &proposer, &handles.coordinator, &config.data_dir, room);
+        jobs::start_replacement(&jobs, &services, &proposer, config.founding.replace_after);
         statuses::start(&jobs, &gateway, &proposer);
         #[cfg(feature = "integrations")]
         notifications::start(&jobs, &gateway, &proposer);
@@ -467,6 +484,9 @@ impl Node {
         }
         if let Some(mode) = pending_mode {
             bootstrap::set_mode(&self.gateway.cluster, &self.handles.proposer, config, mode).await?;
+        }
+        if config.start == Start::Bootstrap {
+            founding::await_majority(config, &self.gateway.cluster).await?;
         }
         if ![ClusterConfig::default(), (*self.gateway.cluster.config()).clone()].contains(&config.cluster) {
             warn!(
