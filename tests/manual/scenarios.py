@@ -352,6 +352,18 @@ def disaster(session: Session) -> None:
     session.run("orc cluster backup newest.backup")
 
 
+@page("docs/operations/founding.md")
+def founding(session: Session) -> None:
+    session.follow(before="--bootstrap-expect")
+    first = session.take("--bootstrap-expect")
+    commands = [first.replace("listen 10.0.0.1", f"listen 10.0.0.{number}") for number in (1, 2, 3)]
+    # No node is ready before all have started.
+    session.background += [session.sandbox.spawn(f"exec {command}") for command in commands[1:]]
+    session.start(commands[0])
+    session.follow()
+    session.wait_for("orc cluster status --cluster-key cluster.pem --addr https://10.0.0.2:7420", "3/3 voters up")
+
+
 @page("docs/operations/lost-node.md")
 def lost_node(session: Session) -> None:
     first = session.start_node(1, "--bootstrap")
