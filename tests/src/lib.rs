@@ -30,5 +30,5 @@ pub use load::{Load, Probe, Report, three_echo_steps};
 pub use ports::free_ports;
 pub use process::{Process, TempDir, binary};
 pub use script_worker::{ScriptWorker, containers, test_engine, test_image};
-pub use turns::run_alone;
+pub use turns::{run_alone, take_turn};
 pub use waits::{eventually, until};

@@ -18,6 +18,11 @@ pub async fn run_alone() {
     take(TESTS_MAX).await;
 }
 
+/// Waits until one more test may have a cluster.
+pub async fn take_turn() {
+    take(1).await;
+}
+
 /// A test that has its turn may start any number of clusters.
 pub(crate) async fn take(count: u32) {
     if HELD.with_borrow(Option::is_none) {

@@ -16,4 +16,5 @@ mod javascript_api;
 mod kept_events;
 mod large_files;
 mod leader;
+mod pods;
 mod stored;

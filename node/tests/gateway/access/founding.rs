@@ -3,6 +3,7 @@
 use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
 use orc_domain::Rules;
+use orc_internal::derived_credential::DerivedCredential;
 use orc_runtime::tls::ClusterKey;
 
 use super::support::{Secured, http_client, local_client, local_key, refused_start};
@@ -83,6 +84,18 @@ async fn a_restart_keeps_the_mode_and_replaces_the_local_key() {
     assert_eq!(cluster.http(0, &earlier).read("/runs").await.status, 401);
     cluster.local(0).read("/runs").await.ok(200);
     assert!(cluster.orc("").arg("healthcheck").status().expect("the binary starts").success());
+}
+
+#[tokio::test]
+async fn a_credential_from_the_cluster_key_ends_at_the_time_that_it_was_derived_for() {
+    let cluster = Secured::start(1).await;
+    let key = ClusterKey::read(&cluster.data(0).join("cluster.pem")).expect("a key");
+    let (past, future) = (1_000_000_000, 100_000_000_000);
+    for (claimed, derived, status) in [(future, future, 200), (past, past, 401), (future, past, 401)] {
+        let secret = key.derive(&DerivedCredential::of_administrator(derived).purpose()).bytes;
+        let text = DerivedCredential::of_administrator(claimed).text(&secret);
+        assert_eq!(cluster.http(0, &text).read("/access/tokens").await.status, status, "{claimed} {derived}");
+    }
 }
 
 #[tokio::test]
