@@ -43,8 +43,8 @@ RUN cargo build --release --locked -p orc-node --bin orc \
 
 FROM ${RUNTIME_IMAGE}
 # https needs the CA certificates, and schedules use the time zones. Checkouts and plain repositories need git and ssh.
-# Sandboxes need bubblewrap, and the perl that comes with git.
-ARG PACKAGES="bubblewrap ca-certificates git openssh-client tzdata"
+# Sandboxes need bubblewrap, and the perl that comes with git. The Helm chart creates its Secrets with curl.
+ARG PACKAGES="bubblewrap ca-certificates curl git openssh-client tzdata"
 RUN dpkg -s $PACKAGES >/dev/null 2>&1 \
  || { apt-get update \
    && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends $PACKAGES \

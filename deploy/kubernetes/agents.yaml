@@ -1,4 +1,5 @@
-# A worker for agents and sandboxed scripts. It needs Kubernetes 1.33. docs/operations/kubernetes.md has the steps.
+# A worker for agents and sandboxed scripts. docs/operations/kubernetes.md has the steps.
+# deploy/helm/manifests.sh generates this file from the chart.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -13,20 +14,23 @@ spec:
     metadata:
       labels: *labels
     spec:
+      # The Service `orc` would otherwise set ORC_PORT and similar variables.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # This must exceed --drain-timeout.
-      terminationGracePeriodSeconds: 960
-      # Kubernetes allows `procMount: Unmasked` only in a user namespace.
-      hostUsers: false
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
         runAsGroup: 10001
         fsGroup: 10001
+        # By default, each start would open private files to the group.
+        fsGroupChangePolicy: OnRootMismatch
         # The default profiles forbid the namespaces and mounts of bubblewrap.
         seccompProfile: { type: Unconfined }
-        appArmorProfile: { type: Unconfined }
+        appArmorProfile: {"type":"Unconfined"}
+      # This must exceed --drain-timeout.
+      terminationGracePeriodSeconds: 960
+      # Kubernetes allows `procMount: Unmasked` only in a user namespace.
+      hostUsers: false
       containers:
         - name: worker
           image: registry.example.com/orc-agents:0.3.0
@@ -38,17 +42,23 @@ spec:
               export ORC_ADDR=$NODES
               exec orc "$@"
             - orc
-          args: [worker, --slots, "4", --allow, "run,agent,repo", --require-sandbox, --drain-timeout, 15m]
+          args: ["worker","--slots","4","--allow","run,agent,repo","--require-sandbox","--drain-timeout","15m"]
           workingDir: /var/lib/orc
           env:
             # With the address of each node, a worker can follow the leader.
             - name: NODES
               value: https://orc-0.orc-nodes:7420,https://orc-1.orc-nodes:7420,https://orc-2.orc-nodes:7420
             - { name: HOME, value: /var/lib/orc }
-          # The disk has no limit, because Kubernetes would evict the pod while the worker still sees free space.
+            - name: ORC_WORKER_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - { name: ORC_WORKER_FORGET_AFTER, value: 1h }
           resources:
-            requests: { cpu: "1", memory: 4Gi, ephemeral-storage: 20Gi }
-            limits: { memory: 8Gi }
+            limits:
+              memory: 8Gi
+            requests:
+              cpu: "1"
+              ephemeral-storage: 20Gi
+              memory: 4Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -63,4 +73,4 @@ spec:
         - { name: home, emptyDir: {} }
         - { name: tmp, emptyDir: {} }
         - name: token
-          secret: { secretName: orc-agents, defaultMode: 0440 }
+          secret: { secretName: "orc-agents", defaultMode: 0440 }

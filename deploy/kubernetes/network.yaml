@@ -1,3 +1,21 @@
+# The addresses of the nodes. docs/operations/kubernetes.md has the steps.
+# deploy/helm/manifests.sh generates this file from the chart.
+# Only nodes reach the peer port.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: orc-nodes
+spec:
+  podSelector: &nodes
+    matchLabels:
+      app.kubernetes.io/name: orc
+      app.kubernetes.io/component: node
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{ port: http }]
+    - ports: [{ port: peer }]
+      from: [{ podSelector: *nodes }]
+---
 # Gives each pod a name, such as orc-0.orc-nodes.
 apiVersion: v1
 kind: Service
@@ -25,19 +43,3 @@ spec:
     app.kubernetes.io/component: node
   ports:
     - { name: http, port: 7420, targetPort: http }
----
-# Only nodes reach the peer port.
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  name: orc-nodes
-spec:
-  podSelector: &nodes
-    matchLabels:
-      app.kubernetes.io/name: orc
-      app.kubernetes.io/component: node
-  policyTypes: [Ingress]
-  ingress:
-    - ports: [{ port: http }]
-    - ports: [{ port: peer }]
-      from: [{ podSelector: *nodes }]

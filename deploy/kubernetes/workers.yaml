@@ -1,4 +1,5 @@
-# The pods start as soon as the Secret `orc-worker` exists.
+# Workers, which start as soon as the Secret orc-worker exists. docs/operations/kubernetes.md has the steps.
+# deploy/helm/manifests.sh generates this file from the chart.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -13,17 +14,19 @@ spec:
     metadata:
       labels: *labels
     spec:
+      # The Service `orc` would otherwise set ORC_PORT and similar variables.
       enableServiceLinks: false
-      # Scripts of workflows run in this pod.
       automountServiceAccountToken: false
-      # This must exceed --drain-timeout.
-      terminationGracePeriodSeconds: 960
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
         runAsGroup: 10001
         fsGroup: 10001
+        # By default, each start would open private files to the group.
+        fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
+      # This must exceed --drain-timeout.
+      terminationGracePeriodSeconds: 960
       containers:
         - name: worker
           image: orc
@@ -35,17 +38,23 @@ spec:
               export ORC_ADDR=$NODES
               exec orc "$@"
             - orc
-          args: [worker, --slots, "4", --allow, "echo,sleep,run,http", --drain-timeout, 15m]
+          args: ["worker","--slots","4","--allow","echo,sleep,run,http","--drain-timeout","15m"]
           workingDir: /var/lib/orc
           env:
             # With the address of each node, a worker can follow the leader.
             - name: NODES
               value: https://orc-0.orc-nodes:7420,https://orc-1.orc-nodes:7420,https://orc-2.orc-nodes:7420
             - { name: HOME, value: /var/lib/orc }
-          # The disk has no limit, because Kubernetes would evict the pod while the worker still sees free space.
+            - name: ORC_WORKER_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - { name: ORC_WORKER_FORGET_AFTER, value: 1h }
           resources:
-            requests: { cpu: "1", memory: 4Gi, ephemeral-storage: 20Gi }
-            limits: { memory: 8Gi }
+            limits:
+              memory: 8Gi
+            requests:
+              cpu: "1"
+              ephemeral-storage: 20Gi
+              memory: 4Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -58,4 +67,4 @@ spec:
         - { name: home, emptyDir: {} }
         - { name: tmp, emptyDir: {} }
         - name: token
-          secret: { secretName: orc-worker, defaultMode: 0440 }
+          secret: { secretName: "orc-worker", defaultMode: 0440 }

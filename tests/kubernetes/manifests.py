@@ -1,13 +1,13 @@
 """Reads the manifests in deploy/kubernetes."""
 
 from pathlib import Path
-from typing import Any
 
 import yaml
 
-FOLDER = Path(__file__).resolve().parents[2] / "deploy/kubernetes"
+from cluster import Manifest
 
-Manifest = dict[str, Any]
+FOLDER = Path(__file__).resolve().parents[2] / "deploy/kubernetes"
+PAGE = FOLDER.parents[1] / "docs/operations/kubernetes.md"
 
 KUSTOMIZATION: Manifest = yaml.safe_load((FOLDER / "kustomization.yaml").read_text())
 FILES = [*KUSTOMIZATION["resources"], "agents.yaml", "bridge.yaml", "restore.yaml"]

@@ -1,9 +1,106 @@
-"""Checks the manifests against the published schemas of Kubernetes, and against each other."""
+"""Checks the chart and the manifests without a cluster."""
+
+import os
+import re
+import shutil
+import subprocess
+import tomllib
+from pathlib import Path
 
 import kubernetes_validate  # type: ignore[import-untyped]
 import pytest
+import yaml
 
-from manifests import MANIFESTS, Manifest, find
+import host
+from chart import CHART, render
+from cluster import Manifest
+from manifests import FILES, FOLDER, KUSTOMIZATION, MANIFESTS, PAGE, find
+from processes import Failed
+
+needs_helm = pytest.mark.skipif(
+    not shutil.which("helm", path=host.PATH) and os.environ.get("CI") != "true", reason="Helm is missing"
+)
+COMMON: Manifest = {
+    "env": [{"name": "A", "value": "1"}],
+    "secrets": ["one.two"],
+    "annotations": {"a": "b"},
+    "pod": {"nodeSelector": {"disk": "fast"}, "tolerations": [{"operator": "Exists"}], "serviceAccountName": "own"},
+}
+ALL_PARTS: Manifest = {
+    "imagePullSecrets": ["registry"],
+    "nodes": {"replicas": 5, **COMMON},
+    "storage": {"className": "fast"},
+    "s3": {"url": "s3://a/b", "region": "eu-west-1", "existingSecret": "s3"},
+    "service": {"type": "LoadBalancer", "annotations": {"a": "b"}},
+    "ingress": {"host": "orc.example.com", "className": "one", "tlsSecret": "tls", "annotations": {"a": "b"}},
+    "workers": COMMON,
+    "agents": {"replicas": 1, **COMMON},
+    "pools": {"forks": {"allowForks": True, "namespace": "forks", "labels": {"gpu": True}, **COMMON}, "small": {}},
+    "bridges": {"github": {"args": ["github"], **COMMON}},
+    "maintenance": {"pod": COMMON["pod"]},
+}
+
+
+@needs_helm
+def test_the_manifests_are_generated_from_the_chart(tmp_path: Path) -> None:
+    subprocess.run([CHART.parent / "manifests.sh", tmp_path], env={"PATH": host.PATH}, check=True)
+    assert {file.name for file in FOLDER.iterdir()} == {*FILES, "kustomization.yaml"}
+    for name in FILES:
+        assert (FOLDER / name).read_text() == (tmp_path / name).read_text(), "run deploy/helm/manifests.sh"
+
+
+def test_the_chart_and_the_manifests_have_the_version_of_the_program() -> None:
+    version = tomllib.loads((CHART.parents[2] / "Cargo.toml").read_text())["workspace"]["package"]["version"]
+    chart = yaml.safe_load((CHART / "Chart.yaml").read_text())
+    assert (chart["version"], chart["appVersion"], KUSTOMIZATION["images"][0]["newTag"]) == (version,) * 3
+
+
+@needs_helm
+@pytest.mark.parametrize("restore", [{}, {"backup": "latest", "into": "new"}, {"into": "new"}], ids=str)
+def test_all_parts_of_the_chart_match_their_schemas_and_render_the_same_each_time(restore: Manifest) -> None:
+    rendered = render(**ALL_PARTS, restore=restore)
+    assert rendered == render(**ALL_PARTS, restore=restore)
+    assert len({(one["kind"], one["metadata"]["name"]) for one in rendered}) == len(rendered)
+    for manifest in rendered:
+        assert kubernetes_validate.validate(manifest, "1.37", strict=True) == "1.37"
+
+
+@needs_helm
+def test_the_values_in_the_manual_are_valid() -> None:
+    blocks = re.findall(r"```yaml\n(.*?) *```", PAGE.read_text(), re.DOTALL)
+    assert blocks
+    for block in blocks:
+        assert render(**yaml.safe_load(block)) != render()
+
+
+@needs_helm
+def test_no_pod_that_runs_scripts_or_talks_to_a_host_gets_the_cluster_key() -> None:
+    deployments = [one for one in render(**ALL_PARTS) if one["kind"] == "Deployment"]
+    assert len(deployments) == 6
+    assert "cluster-key" not in str(deployments)
+
+
+@needs_helm
+def test_only_a_pool_that_is_marked_takes_forks() -> None:
+    marked = [one["metadata"]["name"] for one in render(**ALL_PARTS) if "--allow-forks" in str(one)]
+    assert marked == ["orc-pool-forks"]
+
+
+@needs_helm
+@pytest.mark.parametrize(
+    ("values", "message"),
+    [
+        ({"image": ""}, "Set `image`"),
+        ({"pools": {"default": {"namespace": "orc"}}}, "could read the cluster key"),
+        ({"pools": {"default": {"allowFork": True}}}, "allowFork"),
+        ({"nodes": {"replicas": 0}}, "/nodes/replicas"),
+        ({"bridges": {"worker": {"args": []}}}, "worker"),
+        ({"restore": {"backup": "latest"}}, "Set `restore.into`"),
+    ],
+)
+def test_wrong_values_are_refused(values: Manifest, message: str) -> None:
+    with pytest.raises(Failed, match=message):
+        render(**values)
 
 
 @pytest.mark.parametrize("version", ["1.27", "1.37"])

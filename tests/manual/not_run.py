@@ -143,6 +143,7 @@ NOT_RUN = {
     "docs/agents/reviews.md": [NotRun("name: Review", "needs a host; see tests/interop", check_workflow)],
     "docs/guides/artifacts.md": [NotRun("name: test", "needs a repository and its crates", check_workflow)],
     "docs/guides/checkout.md": [NotRun("orc .*acme/shop", "needs a host; tests/interop runs it against Gitea")],
+    "docs/guides/pods.md": [NotRun("name: Test in", "needs Kubernetes and images from a registry", check_workflow)],
     "docs/guides/containers.md": [NotRun("name: Test in", "needs images from a registry", check_workflow)],
     "docs/guides/jobs.md": [
         NotRun("name: Release", "needs a project that publishes", check_workflow),
@@ -215,7 +216,8 @@ NOT_RUN = {
         NotRun("apt-get|systemctl|/usr/bin/orc |mkdir|mv ", "needs root and a package; tests/install runs it"),
     ],
     "docs/operations/kubernetes.md": [
-        NotRun("docker |kubectl ", "needs Kubernetes; tests/kubernetes runs the pods without it"),
+        NotRun(r"docker |kubectl |helm |tar |\(umask ", "needs Kubernetes; tests/kubernetes runs it"),
+        NotRun("image: |agents:|restore: ", "is values of the chart; tests/kubernetes renders them", None),
     ],
     "docs/reference/commands.md": [NotRun("orc ", "is a usage line that a test of `orc-cli` generates", None)],
 }

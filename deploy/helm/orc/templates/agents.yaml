@@ -1,0 +1,3 @@
+{{- if .Values.agents.replicas }}
+{{ include "orc.worker" (dict "root" . "own" .Values.agents "name" "agents" "sandboxes" true) }}
+{{- end }}
