@@ -63,7 +63,7 @@ WHOLE = Size("whole")
 # These suites run whole for every commit.
 SHORT = (
     "conformance", "git-cases", "git-record-check", "interfaces", "licenses", "test", "test-build", "test-ci",
-    "test-js", "test-kubernetes", "test-python", "test-timed",
+    "test-js", "test-python", "test-timed",
 )  # fmt: skip
 # These suites run only with --all.
 ONLY_FULL = ("agent-team", "breaks", "chaos-mutants", "fail-points", "laws-mutants", "laws-real", "mutants")
@@ -98,6 +98,7 @@ def long_suites(turn: int | None) -> dict[str, Size]:
         "sim": Seeds(range(1, 49), 3, other_variables=REPEATED),
         "sim-breaks": Seeds(range(1, 33), 1),
         "test-dashboard": Names("ONLY", files("ui/tests", "*.test.ts"), "files", 4),
+        "test-kubernetes": Names("ONLY", files("tests/kubernetes", "test_*.py"), "files", 4),
         "test-packages": Names("ONLY", files("tests/packages", "test_*.py"), "files", 3),
     }
     chosen = {suite: items.size(turn) for suite, items in divided.items()}

@@ -13,6 +13,7 @@ ROOT = Path(__file__).resolve().parents[2]
 COMMITS = {
     "chaos-pipelines": 3, "chaos-smoke": 3, "git-histories": 100, "histories": 32, "install-ci": 2, "interop": 10,
     "backlogs": 20, "landings": 20, "laws": 50, "sim": 16, "sim-breaks": 32, "test-dashboard": 4, "test-packages": 3,
+    "test-kubernetes": 4,
 }  # fmt: skip
 
 
@@ -34,6 +35,7 @@ def test_successive_commits_run_each_item_once(suite: str, first: int) -> None:
     [
         ("interop", "tests/interop/{}.test.js"),
         ("test-dashboard", "ui/tests/{}.test.ts"),
+        ("test-kubernetes", "tests/kubernetes/test_{}.py"),
         ("test-packages", "tests/packages/test_{}.py"),
     ],
 )

@@ -23,7 +23,7 @@ from processes import Failed
 HERE = Path(__file__).resolve().parent
 SERVICE_NETWORK, API_SERVICE_ADDRESS = "10.96.0.0/16", "10.96.0.1"
 # A volume is used only once.
-VOLUMES_PER_MACHINE = 40
+VOLUMES_PER_MACHINE = 60
 # The others only cost processor time here.
 CONTROLLERS = (
     "clusterrole-aggregation", "cronjob", "deployment", "disruption", "endpointslice", "ephemeral-volume",

@@ -23,12 +23,15 @@ def main() -> None:
         command = shlex.join(kubernetes.inside(["env"]))
         enter.write_text(f'#!/bin/sh\n[ $# -gt 0 ] || set -- bash\nexec {command} --chdir="$PWD" TERM="$TERM" "$@"\n')
         enter.chmod(0o755)
-        print(f"""Kubernetes runs until you press Ctrl-C, or end the process {os.getpid()}.
+        print(
+            f"""Kubernetes runs until you press Ctrl-C, or end the process {os.getpid()}.
 
   a shell with kubectl and helm   {enter}
   one command                     {enter} kubectl get nodes
   tests in this cluster           ORC_KUBERNETES={kubernetes.folder} make test-kubernetes
-  images                          {images.ORC} {images.BUSYBOX} {images.BASH} {images.REDIS}""", flush=True)
+  images                          {images.ORC} {images.BUSYBOX} {images.BASH} {images.REDIS}""",
+            flush=True,
+        )
         signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
         signal.sigwait(STOP_SIGNALS)
 

@@ -37,7 +37,12 @@ class Kubernetes:
 
     def inside(self, command: Sequence[object], env: Mapping[str, str] | None = None) -> list[str]:
         """Wraps a command so that it runs in the cluster's namespaces, without the variables of this process."""
-        variables = {"PATH": PATH, "HOME": f"{self.folder}/home", "KUBECONFIG": f"{self.folder}/kubeconfig", **(env or {})}
+        variables = {
+            "PATH": PATH,
+            "HOME": f"{self.folder}/home",
+            "KUBECONFIG": f"{self.folder}/kubeconfig",
+            **(env or {}),
+        }
         enter = ["nsenter", f"--target={self.first_pid}", "--net", "--mount", "--pid", "--uts", "--ipc"]
         return [*enter, "env", "-i", *(f"{name}={value}" for name, value in variables.items()), *map(str, command)]
 
@@ -104,6 +109,8 @@ class Kubernetes:
         finally:
             self.namespaces.remove(name)
             self.api("DELETE", f"/api/v1/namespaces/{name}")
+            # A worker would otherwise drain for minutes.
+            self.api("DELETE", f"/api/v1/namespaces/{name}/pods?gracePeriodSeconds=1")
 
     def start_api_server(self) -> None:
         self.start("api-server", *json.loads((self.folder / "api-server.json").read_text()))
@@ -153,7 +160,9 @@ def request_api(folder: Path, method: str, path: str, body: object = None) -> It
     """Sends a request as the administrator. The calling thread must be in the cluster's network."""
     content_type = "application/merge-patch+json" if method == "PATCH" else "application/json"
     headers = {"Authorization": f"Bearer {(folder / 'token').read_text()}", "Content-Type": content_type}
-    with closing(HTTPSConnection(ADDRESS, API_PORT, timeout=PATIENCE, context=trusting(folder / "ca.crt"))) as connection:
+    with closing(
+        HTTPSConnection(ADDRESS, API_PORT, timeout=PATIENCE, context=trusting(folder / "ca.crt"))
+    ) as connection:
         connection.request(method, path, None if body is None else json.dumps(body), headers)
         response = connection.getresponse()
         if response.status >= 400:

@@ -11,6 +11,7 @@ import pytest
 import boot
 import host
 import images
+from chart import Release
 from cluster import Kubernetes
 
 
@@ -32,6 +33,16 @@ def namespace(kubernetes: Kubernetes, request: pytest.FixtureRequest) -> Iterato
     name = re.sub("[^a-z]+", "-", request.node.name)[5:25].strip("-") + "-" + secrets.token_hex(2)
     with kubernetes.namespace(name):
         yield name
+
+
+@pytest.fixture
+def release(kubernetes: Kubernetes, namespace: str) -> Iterator[Release]:
+    """A release of the chart that is not installed yet."""
+    release = Release(kubernetes, namespace)
+    kubernetes.namespaces.append(release.jobs_namespace)
+    yield release
+    kubernetes.namespaces.remove(release.jobs_namespace)
+    kubernetes.run("kubectl", "delete", "namespace", release.jobs_namespace, "--ignore-not-found", "--wait=false")
 
 
 @pytest.hookimpl(wrapper=True)

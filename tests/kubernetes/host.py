@@ -10,7 +10,9 @@ from pathlib import Path
 
 from processes import Failed, until
 
-CACHE = Path(os.environ.get("ORC_CACHE") or Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "orc-build"))
+CACHE = Path(
+    os.environ.get("ORC_CACHE") or Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "orc-build")
+)
 # .ci/run installs this folder.
 PROGRAMS = CACHE / "kubernetes-1.34/bin"
 PATH = f"{PROGRAMS}:/usr/sbin:/usr/bin:/sbin:/bin"

@@ -3,6 +3,7 @@
 import hashlib
 import io
 import json
+import os
 import platform
 import re
 import shutil
@@ -20,7 +21,8 @@ from processes import Failed
 
 ROOT = Path(__file__).resolve().parents[2]
 PAUSE = "localhost/pause:1"
-ORC = "localhost/orc:test"
+# In a cluster that runs by hand, ORC_IMAGE can name a newer build.
+ORC = os.environ.get("ORC_IMAGE", "localhost/orc:test")
 # A static shell with its tools, and no C library.
 BUSYBOX = "localhost/busybox:1"
 # The GNU shell and some tools with glibc, but without git or the other libraries of orc.
@@ -38,7 +40,12 @@ def load_orc(kubernetes: Kubernetes, program: Path, name: str = ORC) -> None:
     """Follows docker/Dockerfile.host, on a minimal Debian with its packages."""
     [packages] = re.findall(r'^ARG PACKAGES="(.*)"', (ROOT / "docker/Dockerfile.host").read_text(), re.MULTILINE)
     debian = Path(subprocess.check_output([ROOT / "tools/debian_root.sh", *packages.split()], text=True).strip())
-    config = {"Entrypoint": ["orc"], "User": "10001:10001", "WorkingDir": "/var/lib/orc", "Volumes": {"/var/lib/orc": {}}}
+    config = {
+        "Entrypoint": ["orc"],
+        "User": "10001:10001",
+        "WorkingDir": "/var/lib/orc",
+        "Volumes": {"/var/lib/orc": {}},
+    }
     with image(kubernetes, name, config, [debian]) as root:
         (root / "usr/local/bin").mkdir(parents=True)
         subprocess.run(["strip", program, "-o", root / "usr/local/bin/orc"], check=True)

@@ -17,7 +17,7 @@ for point in $(findmnt --list --noheadings --output TARGET --submounts /sys); do
   mount -n -o remount,bind,ro "$point"
 done
 
-echo "nameserver $address" >"$folder/resolv.conf"
+printf 'nameserver %s\nsearch cluster.local\noptions ndots:5\n' "$address" >"$folder/resolv.conf"
 resolver=$(realpath -m /etc/resolv.conf)
 [[ $resolver != /run/* ]] || install -D /dev/null "$resolver"
 mount -n --bind "$folder/resolv.conf" "$resolver"

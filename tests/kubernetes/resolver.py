@@ -1,6 +1,6 @@
 """The DNS server of the test cluster. It answers from the Services and EndpointSlices, and forwards nothing.
 
-    resolver.py FOLDER ADDRESS
+resolver.py FOLDER ADDRESS
 """
 
 import json

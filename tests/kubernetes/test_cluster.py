@@ -42,7 +42,9 @@ def test_pods_reach_a_service_on_another_machine_while_the_api_server_restarts(
     service = {"metadata": {"name": "redis"}, "spec": {"selector": {"name": "server"}, "ports": [{"port": 6379}]}}
     kubernetes.api("POST", f"/api/v1/namespaces/{namespace}/services", service)
     server = restricted_pod("server", "machine-1", images.REDIS, "redis-server --protected-mode no")
-    client = restricted_pod("client", "machine-2", images.BUSYBOX, "while sleep 0.2; do echo PING | nc -w 1 redis 6379; done")
+    client = restricted_pod(
+        "client", "machine-2", images.BUSYBOX, "while sleep 0.2; do echo PING | nc -w 1 redis 6379; done"
+    )
     for pod in (server, client):
         kubernetes.api("POST", f"/api/v1/namespaces/{namespace}/pods", pod)
     log = f"/api/v1/namespaces/{namespace}/pods/client/log"

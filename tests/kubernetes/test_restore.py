@@ -1,0 +1,57 @@
+"""Restores the chart's backups."""
+
+from chart import Release
+from orc_cluster import NODES, WORKERS
+
+BUILD = {
+    "name": "Build",
+    "steps": [{"id": "build", "run": "echo built $((6 * 7)) | tee app", "artifacts": {"app": "app"}}],
+}
+
+
+def test_a_backup_restores_state_artifacts_and_logs_into_new_claims(release: Release) -> None:
+    kubernetes = release.kubernetes
+    release.install(pools={"default": None})
+    release.wait_for_nodes()
+    run_id = release.run(BUILD)
+    release.orc("state", "set", "stock", 7)
+    release.kubectl("create", "job", "now", "--from=cronjob/orc-backup")
+    assert release.wait_for_job("now")
+    release.orc("state", "set", "stock", 8)
+    old_claims = release.claims()
+
+    release.helm("upgrade", restore={"backup": "latest", "into": "restored"}, stopWorkers=True)
+    assert release.wait_for_job("orc-restore")
+    kubernetes.until("the old cluster has stopped", lambda: not release.pods(NODES) and not release.pods(WORKERS))
+    release.upgrade(restore={"backup": ""})
+    release.wait_for_nodes()
+
+    assert not release.pods(WORKERS)
+    assert release.orc("state", "get", "stock").strip() == "7"
+    assert "built 42" in release.orc("logs", run_id)
+    download = kubernetes.folder / release.namespace
+    release.orc("runs", "artifacts", run_id, "app", "--download", download)
+    assert (download / "app").read_text() == "built 42\n"
+    claims = release.claims()
+    assert old_claims.items() < claims.items()
+    assert claims.keys() - old_claims.keys() == {"restored-orc-0", "restored-orc-1", "restored-orc-2"}
+
+    release.upgrade(stopWorkers=False)
+    release.run(BUILD)
+
+
+def test_after_a_failed_restore_no_cluster_is_founded_and_the_old_claims_still_work(release: Release) -> None:
+    kubernetes = release.kubernetes
+    release.install(nodes={"replicas": 1}, workers={"replicas": 0}, pools={"default": None})
+    release.orc("state", "set", "stock", 7)
+
+    release.helm("upgrade", restore={"backup": "latest", "into": "restored"})
+    assert not release.wait_for_job("orc-restore"), "no backup was made"
+    release.helm("upgrade", restore={"backup": ""})
+    log = f"/api/v1/namespaces/{release.namespace}/pods/orc-0/log?container=restored"
+    kubernetes.until("the pod says why it waits", lambda: "If the restore has failed" in kubernetes.api("GET", log))
+    assert [pod["status"]["phase"] for pod in release.pods(NODES)] == ["Pending"]
+
+    release.kubectl("delete", "statefulset", "orc", "--cascade=foreground")
+    release.upgrade(restore={"into": ""})
+    assert release.orc("state", "get", "stock").strip() == "7"
