@@ -103,6 +103,8 @@ def long_suites(turn: int | None) -> dict[str, Size]:
     }
     chosen = {suite: items.size(turn) for suite, items in divided.items()}
     if turn is None:
+        files_only = chosen["test-kubernetes"]
+        chosen["test-kubernetes"] = Size(files_only.text, {**files_only.variables, "FULL": 1})
         return chosen | {"contract": WHOLE, "histories": WHOLE, "lint": WHOLE}
     of_operations, of_histories = turn % CONTRACT_PARTS + 1, turn % HISTORY_PARTS + 1
     return chosen | {

@@ -104,7 +104,7 @@ test-build: setup ## how a first build gets RocksDB and its commit, and how it s
 test-install: ## builds the packages, then installs and uses each on a clean Debian; root
 	rm -rf $(TARGET_DIR)/dist
 	deploy/packaging/build.sh $(TARGET_DIR)/dist $(ONLY)
-	export ORC_PACKAGES=$(abspath $(TARGET_DIR))/dist ORC_BIN_BEFORE=$(abspath $(BEFORE)) ORC_KUBERNETES_FULL=$(FULL) ENGINES=$(ENGINES); \
+	export ORC_PACKAGES=$(abspath $(TARGET_DIR))/dist ORC_BIN_BEFORE=$(abspath $(BEFORE)) ENGINES=$(ENGINES); \
 	  $(IN_PYTHON_ENV) tools/with_docker.sh timeout 20m $(PYTEST) --capture=no -rs tests/install
 
 # The archive is left out, because it needs a release build.
@@ -113,7 +113,7 @@ install-ci:
 
 # BEFORE=path names the program of release 0.3.0, for the upgrade from its manifests. FULL=1 runs 100 commits, and measures the start of a job.
 test-kubernetes: test-programs ## the chart and the pods on a real Kubernetes; ONLY="install restore" names files; root
-	$(WITH_ORC) $(IN_PYTHON_ENV) ORC_BIN_BEFORE=$(abspath $(BEFORE)) timeout 90m $(PYTEST) \
+	$(WITH_ORC) $(IN_PYTHON_ENV) ORC_BIN_BEFORE=$(abspath $(BEFORE)) ORC_KUBERNETES_FULL=$(FULL) timeout 90m $(PYTEST) \
 	  $(if $(ONLY),$(patsubst %,tests/kubernetes/test_%.py,$(sort manifests $(ONLY))),tests/kubernetes)
 
 kubernetes: test-programs ## runs that Kubernetes until Ctrl-C, and prints how to enter it; root

@@ -35,7 +35,7 @@ CONTROLLERS = (
 
 @contextmanager
 def running() -> Iterator[Kubernetes]:
-    """The folder with the logs stays only after a failure."""
+    """The folder with the logs stays only if the start or the block raises an error."""
     if lack := host.lack():
         raise Failed(lack)
     with ExitStack() as cleanup:
