@@ -99,6 +99,7 @@ mod messages;
 #[cfg(test)]
 mod openapi;
 pub mod paths;
+pub mod pools;
 mod problem;
 mod query;
 pub mod questions;

@@ -268,6 +268,10 @@ routes! {
     COMPONENT_HEARTBEAT = "/api/v1/components/{id}/heartbeat": POST [Work];
     /// `POST` drains a component, which then receives no new tasks.
     COMPONENT_DRAIN = "/api/v1/components/{id}/drain": POST [Operate | Work];
+    /// `POST` reports the state of the workers of a pool, and returns its claims.
+    COMPONENT_CLAIMS = "/api/v1/components/{id}/claims": POST [Work];
+    /// `GET` reads the claim of a worker that a pool has started.
+    COMPONENT_CLAIM = "/api/v1/components/{id}/claim": GET [Read | Work];
     /// `POST` sends a message to a component and waits for the reply. `GET` lists the durable messages in the
     /// component's queue.
     COMPONENT_MESSAGES = "/api/v1/components/{id}/messages":

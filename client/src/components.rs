@@ -105,6 +105,27 @@ impl Components {
         self.client.call(call.server_wait(wait).once()).await
     }
 
+    /// Reports the state of the workers of a pool, and returns all its claims.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails.
+    pub async fn claims(
+        &self,
+        pool: &str,
+        request: &wire::pools::ReportClaims,
+    ) -> Result<wire::pools::Claims, Error> {
+        let call = Call::post(paths::fill(paths::COMPONENT_CLAIMS, pool), request)?;
+        self.client.call(call.server_wait(request.wait.map(Duration::from).unwrap_or_default())).await
+    }
+
+    /// Reads the claim of a worker that a pool has started.
+    ///
+    /// # Errors
+    /// Returns an [`Error`] if the call fails. The error code is `NOT_FOUND` if the claim has ended.
+    pub async fn claim(&self, id: &str) -> Result<wire::pools::Claim, Error> {
+        self.client.call(Call::get(paths::fill(paths::COMPONENT_CLAIM, id))).await
+    }
+
     /// Prepares a message to a component. Await the returned value to send the message and get the reply:
     /// `components.send("linear", "sync", payload).await?`.
     pub fn send<P: Serialize>(&self, id: &str, kind: impl Into<String>, payload: P) -> Send {

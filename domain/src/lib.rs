@@ -72,6 +72,7 @@ pub use crate::model::child::{
     CHUNK_ITEMS, Earlier, ForEachItem, ForEachItems, ForEachItemsKey, ForEachProgress, Handling, Item, Job,
     Parent, Repeat, ReusedItems, Role,
 };
+pub use crate::model::claim::{Claim, ClaimEvent, ClaimId, ClaimReport, ClaimState, ContainerFault};
 pub use crate::model::commit_status::{CommitStatus, Mark, StatusMark, StatusRun};
 pub use crate::model::component::{Component, ComponentStatus, HeldAttempt, Session, SessionEnd, TaskSource};
 pub use crate::model::component::{FORKS_LABEL, provider_label};

@@ -127,6 +127,8 @@ pub enum RuleChange {
     LandingsKnowTheHost,
     /// An issue waits for its blockers, obeys `/orc stop` and its label, and keeps its figures. `repo.plan` needs this.
     IssuesAreSteered,
+    /// A component with the label `orc.pool` gets a claim for each job, and starts a worker for it.
+    PoolsClaimJobs,
 }
 
 impl RuleChange {
@@ -164,6 +166,7 @@ impl RuleChange {
             | RuleChange::RunsKeepMasks => Rules::V6,
             RuleChange::NoVerdictIsTyped
             | RuleChange::AbsentWorkersAreAwaited
+            | RuleChange::PoolsClaimJobs
             | RuleChange::OutagesExpireNothing
             | RuleChange::RestoresSkipNumbers
             | RuleChange::SignalsAreKept

@@ -91,6 +91,7 @@ class Resources:
             "CALLBACK_QUERY": self._begun_sign_in,
             "CHALLENGE": self._sign_in,
             "CHECKOUT_TASK": self._attempt_of_repository,
+            "CLAIM": self._claim,
             "DEAD_TASK": self._dead_task,
             "DELIVERY_TOKEN": self._durable_message,
             "ENDED_RUN": self._ended_run,
@@ -251,6 +252,14 @@ class Resources:
             "ARTIFACT": self.call("POST", f"{path}/artifacts{query}", content=archive())["id"],
             "CACHE": self.call("POST", f"{path}/caches{query}", content=archive())["id"],
         }
+
+    def _claim(self) -> Variables:
+        pool = f"pool-{next(self._numbers)}"
+        self.call("PUT", f"/components/{pool}", {"capabilities": [pool], "labels": {"orc.pool": "true"}})
+        self.call("POST", f"/components/{pool}/poll", {"wait": 0})
+        self.call("POST", "/tasks", {"name": "Build", "action": pool})
+        claims = until("a claim", lambda: self.call("POST", f"/components/{pool}/claims", {"wait": 1000})["items"])
+        return {"CLAIM": claims[0]["id"]}
 
     def _dead_task(self) -> Variables:
         worker = self._new_worker()

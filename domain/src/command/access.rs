@@ -19,6 +19,8 @@ pub enum Caller {
     Attempt(TaskId, Token),
     /// The local key of a node.
     Local(NodeId),
+    /// The worker of a claim.
+    Claim(crate::ClaimId),
 }
 
 /// A command with its caller. The gateway checks roles and limits, because they never change. The rules check

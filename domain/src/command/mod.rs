@@ -440,6 +440,11 @@ pub enum Command {
         length: Duration,
     },
     Journal(Box<crate::JournalCommand>),
+    /// A pool reports the state of the workers of its claims.
+    ReportClaims {
+        pool: ComponentId,
+        reports: alloc::collections::BTreeMap<ComponentId, crate::ClaimReport>,
+    },
 }
 
 const SCHEDULING: Feature = Feature { rules_min: Rules::V3, name: "a rate limit or fairness key" };
@@ -467,6 +472,7 @@ impl Command {
             }
             Command::EndOutage { .. } => unaudited().since(Rules::V7, "the end of an outage"),
             Command::Journal(_) => unaudited().since(Rules::V7, "a durable function"),
+            Command::ReportClaims { .. } => unaudited().since(Rules::V7, "a pool"),
             Command::OpenSession(_) => unaudited().since(Rules::V7, "this session"),
             Command::PlayStep { run, .. } => {
                 Operation::PlayStep.on_run(*run).since(Rules::V3, "a manual step")

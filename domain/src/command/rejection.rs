@@ -178,6 +178,8 @@ pub enum Rejection {
         "the journal has no room for `{key}`: it may have 100,000 entries and 64 MiB. Use `restart`, or smaller results"
     )]
     JournalFull { key: Text },
+    #[error("no claim admits this worker as {component}: a claim has one process, and ends with its job")]
+    ClaimClosed { component: ComponentId },
 }
 
 /// The status change that the caller requested for a run.

@@ -254,6 +254,9 @@ pub(crate) fn reassign(state: &State, next: Option<&Event>) -> Vec<Event> {
         Some(Event::Scheduling(SchedulingEvent::WorkspaceBound { workspace, .. })) => {
             state.tasks_in(workspace).map(place).min()
         }
+        Some(Event::Scheduling(SchedulingEvent::Claim(event))) => {
+            event.task().and_then(|task| state.tasks.get(&task)).map(place)
+        }
         Some(_) => return Vec::new(),
     };
     let open = state.indexes.reassignable_queues().filter(|queue| assign::worker_for(state, queue).is_some());

@@ -105,7 +105,7 @@ pub(super) fn invitation(
 ) -> AccessToken {
     let creator = match by.map(|by| by.caller) {
         Some(Caller::Token(id)) => state.tokens.get(&id),
-        Some(Caller::Attempt(..) | Caller::Local(_)) | None => None,
+        Some(Caller::Attempt(..) | Caller::Local(_) | Caller::Claim(_)) | None => None,
     };
     AccessToken {
         id,

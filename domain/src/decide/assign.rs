@@ -6,7 +6,7 @@ use core::cell::LazyCell;
 use crate::{
     JobEvent,
     decide::{
-        groups,
+        claim, groups,
         job::{seal, slots},
         lineage, stalled, task, workspace,
     },
@@ -50,7 +50,7 @@ pub(crate) fn admit(state: &State) -> Option<Event> {
 }
 
 /// Assigns the first queued task that an available worker can run. The worker with the most free slots gets
-/// the task.
+/// the task, and a pool only if no other worker is free.
 pub(crate) fn assign(state: &State) -> Option<Event> {
     if let Some(id) = state.indexes.scheduler.refused.first() {
         let (task, refusal) = state.tasks.get(id).and_then(|task| Some(task).zip(task.refusal()))?;
@@ -68,6 +68,10 @@ pub(crate) fn assign(state: &State) -> Option<Event> {
     }
     if let Some(event) = seal::while_waiting(state).or_else(|| slots::release(state)) {
         return Some(event);
+    }
+    let claimed = state.indexes.scheduler.claims.unused.len();
+    if state.indexes.tasks_running() as usize + claimed >= state.config().tasks_running_max as usize {
+        return None;
     }
     #[cfg(test)]
     assert_eq!(
@@ -101,7 +105,9 @@ fn start(state: &State, task: &Task, worker: &Component) -> Event {
         }
         .into();
     }
-    let first = stalled::wake(state, task.id).or_else(|| workspace::bind(task, worker));
+    let first = stalled::wake(state, task.id)
+        .or_else(|| claim::instead_of_assignment(state, task, worker))
+        .or_else(|| workspace::bind(task, worker));
     first.or_else(|| seal::before_task(state, task)).unwrap_or(Event::TaskAssigned {
         task: task.id,
         component,
@@ -207,8 +213,12 @@ pub(super) fn worker_for<'a>(state: &'a State, queue: &ReadyQueue<'_>) -> Option
     let free = state.indexes.workers.free_for(action, labels);
     let free = free.filter(|id| !(queue.source.is_suspect && state.indexes.runs_suspect(id)));
     let has_untried = LazyCell::new(|| untried_workers(state, queue).next().is_some());
-    let mut fitting = free.filter_map(|id| state.components.get(id)).filter(fits);
-    fitting.find(|worker| serves(state, worker, queue) && !(worker.has_refused(queue.source) && *has_untried))
+    let fitting = free.filter_map(|id| state.components.get(id)).filter(fits);
+    let mut willing = fitting
+        .filter(|worker| serves(state, worker, queue) && !(worker.has_refused(queue.source) && *has_untried));
+    // A running worker starts at once, and has its copies of repositories and caches.
+    let first = willing.next()?;
+    Some(if first.is_pool { willing.find(|worker| !worker.is_pool).unwrap_or(first) } else { first })
 }
 
 /// The workers that take tasks of the queue and have not refused them, even if they are busy.

@@ -25,6 +25,9 @@ pub(crate) fn identify(state: &State, command: &Command) -> Result<Option<Author
             state.tasks.get(&task).filter(|row| row.is_current(token)).map(|_| format!("task:{task}").into())
         }
         Caller::Local(_) => Some(LOCAL_NAME.into()),
+        Caller::Claim(id) => {
+            state.components.get(&id.component()).and_then(|row| Some(row.claim.as_ref()?.holder.clone()))
+        }
     };
     match name {
         Some(name) => Ok(Some(Author { name, caller: by.caller, request_id: by.request_id.clone() })),
@@ -50,6 +53,10 @@ fn changes_rights(command: &Command) -> bool {
 /// Like [`decide`](super::decide), for a command whose caller is known.
 pub(crate) fn decide_by(state: &State, command: &Command, by: &Author) -> Decided {
     if let Some(component) = acting_component(state, command) {
+        // Unlike a token, a claim has no right to the components without an owner.
+        if matches!(by.caller, Caller::Claim(id) if id.component() != *component) {
+            return Err(Rejection::ClaimClosed { component: component.clone() });
+        }
         check_owner(state, component, Some(&by.name))?;
     }
     let needs_recent_sign_in = approver(command).is_some()
@@ -139,6 +146,8 @@ fn acting_component<'a>(state: &'a State, command: &'a Command) -> Option<&'a Co
             Some(component)
         }
         Command::OpenSession(open) => Some(&open.component),
+        Command::RegisterComponent(info) => Some(&info.id),
+        Command::ReportClaims { pool, .. } => Some(pool),
         Command::CompleteTask { task, token, .. }
         | Command::CompleteTaskWithVars { task, token, .. }
         | Command::FailTask { task, token, .. }
@@ -162,7 +171,7 @@ pub(super) fn check_owner(
     id: &ComponentId,
     name: Option<&Text>,
 ) -> Result<(), AccessRejection> {
-    match state.components.get(id).and_then(|component| component.owner()) {
+    match state.components.get(id).and_then(|component| component.holder()) {
         Some(owner) if Some(owner) != name && state.access().mode == AccessMode::On => {
             Err(AccessRejection::NotOwner { component: id.clone(), owner: owner.clone() })
         }
@@ -176,7 +185,7 @@ fn name_starters(state: &State, create: &mut CreateRun, by: &Author) {
     let labels = &mut create.labels;
     let earlier_user = labels.remove(USER_LABEL).filter(|_| create.earlier.is_some());
     match by.caller {
-        Caller::Token(_) | Caller::Local(_) => {
+        Caller::Token(_) | Caller::Local(_) | Caller::Claim(_) => {
             labels.insert(USER_LABEL.into(), by.name.clone());
         }
         Caller::Attempt(task, _) => {

@@ -6,7 +6,7 @@ use core::time::Duration;
 use crate::{
     AttemptEvent, OpenSession, Task, Workspace,
     command::{rejection::Rejection, request::RegisterComponent},
-    decide::{Decided, absence, assign, caller, health, task},
+    decide::{Decided, absence, assign, caller, claim, health, task},
     event::Event,
     model::{
         access::USER_LABEL,
@@ -20,6 +20,7 @@ use crate::{
 
 pub(super) fn register(state: &State, info: &RegisterComponent) -> Decided {
     caller::check_owner(state, &info.id, info.labels.get(USER_LABEL))?;
+    let info = &*claim::registration(state, info)?;
     let knows_jobs = state.has(RuleChange::WorkersFinishJobs);
     let slots = if knows_jobs && info.labels.contains_key(UNFIT_LABEL) { 0 } else { info.slots };
     let same = |known: &Component| {
@@ -63,6 +64,7 @@ pub(super) fn open_session(state: &State, open: &OpenSession) -> Decided {
     if component.live_session().is_some_and(|live| live.id == open.session) {
         return Ok(Vec::new());
     }
+    claim::check_session(component, open)?;
     let latest = component.latest_session();
     let is_same_process = (open.process.is_some() && open.process == component.process)
         || (open.resumes.is_some() && open.resumes == latest);

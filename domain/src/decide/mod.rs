@@ -12,6 +12,7 @@ mod budget;
 pub mod caller;
 mod checkpoint;
 pub mod child;
+pub(crate) mod claim;
 mod commit;
 pub mod component;
 pub mod dead;
@@ -103,6 +104,7 @@ pub(crate) fn decide(state: &State, command: &Command) -> Decided {
         Command::DecideShown(decision) => signal::decide_shown(state, decision),
         Command::AskQuestion(ask) => question::ask(state, ask),
         Command::Journal(command) => journal::decide(state, command),
+        Command::ReportClaims { pool, reports } => claim::report(state, pool, reports),
         Command::FinishMessage { run, step, reply } => signal::finish_message(state, *run, *step, reply),
         Command::DeliverEvent { run, step, seq, event } => {
             following::deliver_event(state, *run, *step, *seq, event)

@@ -93,6 +93,9 @@ fn cannot_start(state: &State, task: &Task) -> bool {
     if task.status != TaskStatus::Queued {
         return task.status == TaskStatus::Retrying || task.is_parked() || task.absence.is_some();
     }
+    if task.claim.is_some() {
+        return false;
+    }
     let (workers, action) = (&state.indexes.workers, &task.action);
     if task.rate_limits().iter().any(|limit| state.indexes.scheduler.lanes.is_reached(limit)) {
         return true;

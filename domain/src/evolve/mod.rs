@@ -12,6 +12,7 @@ mod budget;
 mod check;
 mod checkpoint;
 mod child;
+mod claim;
 mod commit_status;
 mod debounce;
 mod delivery;
@@ -43,6 +44,8 @@ mod trust;
 mod work_item;
 mod workflow;
 mod workspace;
+
+pub(crate) use workspace::steps_in;
 
 use alloc::{boxed::Box, sync::Arc};
 
@@ -322,6 +325,12 @@ fn component_changed(state: &mut State, event: &Event) {
                 rounds: known.map_or(0, |known| known.rounds),
                 process: known.and_then(|known| known.process.clone()),
                 last_session: known.and_then(|known| known.last_session),
+                is_pool: info
+                    .labels
+                    .get(crate::model::claim::POOL_LABEL)
+                    .is_some_and(|value| &**value == "true")
+                    && state.has(crate::RuleChange::PoolsClaimJobs),
+                claim: known.and_then(|known| known.claim.clone()),
             };
             state.put_component(component);
         }
@@ -334,6 +343,7 @@ fn component_changed(state: &mut State, event: &Event) {
                 }
                 (component.session, component.last_session) = (Some(session.clone()), None);
                 component.idle_since = None;
+                component.claim.iter_mut().for_each(|claim| claim.has_worker = true);
             })
         }
         Event::SessionEnded { component, until: Some(until), .. } => {

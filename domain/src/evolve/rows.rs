@@ -172,6 +172,7 @@ impl State {
     pub(super) fn put_component(&mut self, component: Component) {
         self.drop_component(&component.id.clone());
         self.indexes.add_component(&component);
+        self.indexes.set_claim(&component, Some(&self.components), true);
         self.components.insert(component.id.clone(), component);
     }
 
@@ -185,6 +186,7 @@ impl State {
 
     pub(super) fn drop_component(&mut self, id: &ComponentId) {
         if let Some(component) = self.components.get(id) {
+            self.indexes.set_claim(component, Some(&self.components), false);
             self.indexes.remove_component(component);
             self.components.remove(id);
         }

@@ -4,7 +4,7 @@ use alloc::{format, vec::Vec};
 
 use crate::{
     event::Event,
-    evolve::{checkpoint, job, share, workspace},
+    evolve::{checkpoint, claim, job, share, workspace},
     model::{
         component::{DISK_LABEL, WORKFLOWS_LABEL},
         ids::{ComponentId, TaskId, Text, Timestamp},
@@ -25,16 +25,22 @@ pub(super) fn before(state: &mut State, event: &Event) {
         super::attempt::date_back_absence_of_disk(state, event);
     }
     match event {
-        Event::TaskAssigned { task, .. } => {
+        Event::ComponentDeregistered(component) => claim::release_tasks(state, component),
+        Event::TaskAssigned { task, component, .. } => {
             let is_plain =
                 |task: &Task| task.placement.is_none() && task.share.is_none() && state.scheduler.is_empty();
             if let Some(task) = state.tasks.share(task).filter(|task| !is_plain(task)) {
                 if task.repeated_step().is_none() {
                     count_start(state, &task);
                 }
-                take_turn(state, &task);
-                share::task_assigned(state, &task);
+                if task.claim.is_none() {
+                    take_turn(state, &task);
+                    share::task_assigned(state, &task);
+                }
                 workspace::assigned(state, &task);
+            }
+            if state.indexes.scheduler.claims.unused.contains(component) {
+                claim::release_tasks(state, component);
             }
         }
         Event::StepEnded { run, step, outcome: StepOutcome::Completed(_) }
@@ -157,6 +163,7 @@ pub(super) fn changed(state: &mut State, event: &SchedulingEvent) {
         SchedulingEvent::WorkspaceRemoved(key) => workspace::removed(state, key),
         SchedulingEvent::WorkspaceMoved(key) => workspace::moved(state, key),
         SchedulingEvent::Job(event) => job::changed(state, event),
+        SchedulingEvent::Claim(event) => claim::changed(state, event),
     }
 }
 
@@ -196,7 +203,7 @@ fn tighten(state: &mut State, rate: &RateLimit) {
 }
 
 /// Moves the task's key back by its stride. A key that could not use its turns does not save them up.
-fn take_turn(state: &mut State, task: &Task) {
+pub(super) fn take_turn(state: &mut State, task: &Task) {
     let scheduler = &state.indexes.scheduler;
     let Some(mut rotation) = scheduler.rotation_of(&ReadyQueue::of(task)) else { return };
     let key = task.turn_key();

@@ -149,7 +149,7 @@ fn labels_of_all_steps(
 }
 
 /// The steps that share a workspace with this task. Those on the workers of another token have a separate one.
-fn steps_in<'a>(
+pub(crate) fn steps_in<'a>(
     state: &State,
     definition: &'a Definition,
     workspace: &Workspace,

@@ -102,6 +102,10 @@ pub struct Component {
     pub process: Option<Text>,
     /// The latest session, if its grace has ended.
     pub last_session: Option<SessionId>,
+    /// The component gets claims instead of tasks.
+    pub is_pool: bool,
+    /// Set if a pool has to start this worker.
+    pub claim: Option<alloc::boxed::Box<crate::Claim>>,
 }
 
 layout! {
@@ -113,6 +117,8 @@ layout! {
     6 since V6: is_reserved;
     7 since V7: process;
     8 since V7: last_session;
+    9 since V7: is_pool;
+    10 since V7: claim;
 }
 
 /// The facts about a task that the limits of workers apply to. See the fields of [`Task`].

@@ -12,6 +12,7 @@ pub mod cache;
 pub mod check;
 pub mod checkpoint;
 pub mod child;
+pub(crate) mod claim;
 pub mod commit_status;
 pub mod component;
 pub mod config;

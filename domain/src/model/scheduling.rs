@@ -370,12 +370,14 @@ pub enum SchedulingEvent {
     /// The workspace left a disk that is gone. The worker of its next task rebuilds it from its checkpoint.
     WorkspaceMoved(WorkspaceKey),
     Job(Box<crate::JobEvent>),
+    Claim(Box<crate::ClaimEvent>),
 }
 
 impl SchedulingEvent {
     pub(crate) fn run(&self) -> Option<RunId> {
         match self {
             SchedulingEvent::TaskScheduled { task, .. } => task.step().map(|(run, _)| run),
+            SchedulingEvent::Claim(event) => event.task()?.step().map(|(run, _)| run),
             SchedulingEvent::WorkspaceBound { workspace, .. } => Some(workspace.run),
             SchedulingEvent::WorkspaceLost(workspace) | SchedulingEvent::WorkspaceMoved(workspace) => {
                 Some(workspace.run)

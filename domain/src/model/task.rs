@@ -88,6 +88,8 @@ pub struct Task {
     pub due_min: Option<Timestamp>,
     /// Only a task without a run has its journal here. Read it through [`State::journal_of`](crate::State::journal_of).
     pub journal: Option<Box<crate::TaskJournal>>,
+    /// The [claim](crate::Claim) for whose worker the queued task waits. Such a task is in no queue.
+    pub claim: Option<ComponentId>,
 }
 
 layout! {
@@ -107,6 +109,7 @@ layout! {
     12 since V7: absence;
     13 since V7: due_min;
     14 since V7: journal;
+    15 since V7: claim;
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -261,6 +264,7 @@ impl Task {
             absence: None,
             due_min: None,
             journal: None,
+            claim: None,
         }
     }
 

@@ -127,7 +127,7 @@ impl State {
     pub fn worker_needs_artifact(&self, owner: &str, file: &Artifact) -> bool {
         let id = file.id().to_string();
         let is_owned = |component| {
-            self.components.get(component).and_then(|row| row.owner()).is_some_and(|name| **name == *owner)
+            self.components.get(component).and_then(|row| row.holder()).is_some_and(|name| **name == *owner)
         };
         let mut tasks =
             self.running().iter().filter(|(component, _)| is_owned(*component)).flat_map(|(_, tasks)| tasks);

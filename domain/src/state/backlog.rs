@@ -71,16 +71,22 @@ impl Backlog {
 impl Indexes {
     /// Returns the counts for each action. An action without tasks is included if it is paused or has free
     /// slots.
-    pub(crate) fn backlog(&self, paused: &BTreeSet<ActionName>) -> BTreeMap<ActionName, ActionBacklog> {
+    pub(crate) fn backlog(&self, state: &State) -> BTreeMap<ActionName, ActionBacklog> {
         let mut actions = self.backlog.0.clone();
-        for (action, since) in self.waiting_since() {
+        let claimed = state.unused_claims().flat_map(|(worker, _)| state.claimed_tasks(worker));
+        let claimed = claimed.filter(|task| !task.is_held()).map(|task| (&task.action, task.ready_at));
+        for (action, since) in self.waiting_since().chain(claimed) {
             let oldest = &mut actions.entry(action.clone()).or_default().oldest;
             *oldest = Some(oldest.map_or(since, |oldest| oldest.min(since)));
         }
         for (action, free) in self.workers.free_slots() {
             actions.entry(action.clone()).or_default().slots_free = free;
         }
-        paused.iter().for_each(|action| actions.entry(action.clone()).or_default().paused = true);
+        state
+            .meta
+            .paused_actions
+            .iter()
+            .for_each(|action| actions.entry(action.clone()).or_default().paused = true);
         actions
     }
 
@@ -130,7 +136,8 @@ impl State {
         let mut demand: BTreeMap<(&ActionName, Cow<'_, Labels>), Demand> = BTreeMap::new();
         let mut workspaces = BTreeSet::new();
         for task in self.tasks.all_whole() {
-            let is_queued = task.wake_up() == Some(WakeUp::Queue) && task.disk().is_none();
+            let is_queued =
+                task.wake_up() == Some(WakeUp::Queue) && task.disk().is_none() && task.claim.is_none();
             let is_open =
                 (is_queued || task.is_reassignable()) && !self.meta.paused_actions.contains(&task.action);
             if is_open && task.workspace().is_none_or(|used| workspaces.insert(&used.key)) {

@@ -119,7 +119,7 @@ impl State {
         let Some(owner) = file.checkpoint_owner() else { return false };
         let is_owned = |id| {
             worker.is_none()
-                || self.components.get(id).and_then(|row| row.owner()).map(|name| &**name) == worker
+                || self.components.get(id).and_then(|row| row.holder()).map(|name| &**name) == worker
         };
         let running = self.running().iter().filter(|(id, _)| is_owned(*id)).flat_map(|(_, tasks)| tasks);
         running.filter_map(|id| self.tasks.get(id)).any(|task| match owner {

@@ -7,6 +7,7 @@ mod artifact;
 pub mod backlog;
 mod blob;
 pub mod checkpoint;
+mod claims;
 mod environments;
 mod eviction;
 mod groups;
@@ -267,7 +268,7 @@ impl State {
 
     /// Returns the workload of each action that is paused, has live tasks, or has free slots.
     pub fn backlog(&self) -> BTreeMap<ActionName, ActionBacklog> {
-        self.indexes.backlog(&self.meta.paused_actions)
+        self.indexes.backlog(self)
     }
 
     /// The live runs that a commit has caused, at any depth, sorted by id.

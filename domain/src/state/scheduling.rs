@@ -102,6 +102,10 @@ impl State {
             absences: scheduler.disks.absences.clone(),
             draining: draining.collect(),
             shortages: self.shortages(),
+            claims: self
+                .unused_claims()
+                .map(|(worker, claim)| (worker.id.clone(), Obstacle::of_claim(worker, claim)))
+                .collect(),
         }
     }
 }
@@ -114,6 +118,7 @@ pub struct Obstacles {
     absences: BTreeMap<Text, Timestamp>,
     draining: BTreeMap<Text, ComponentId>,
     shortages: BTreeMap<(Share, Resource), u64>,
+    claims: BTreeMap<ComponentId, Obstacle>,
 }
 
 /// Why a queued task does not start, even if workers have free slots.
@@ -138,6 +143,12 @@ pub enum Obstacle {
         name: Text,
         worker: ComponentId,
     },
+    /// `report` says why the worker has not connected, if the pool knows.
+    WorkerStarting {
+        pool: ComponentId,
+        worker: ComponentId,
+        report: Text,
+    },
 }
 
 impl Obstacles {
@@ -151,6 +162,7 @@ impl Obstacles {
         self.of_workspace(task)
             .or(own.map(|(until, limit)| Obstacle::RateLimit { limit, until }))
             .or(of_action.map(|(until, limit)| Obstacle::ActionLimit { limit, until }))
+            .or_else(|| self.claims.get(task.claim.as_ref()?).cloned())
     }
 
     /// The limit, if the share has reached it.
@@ -169,12 +181,17 @@ impl Obstacles {
 }
 
 impl Obstacle {
+    fn of_claim(worker: &crate::Component, claim: &crate::Claim) -> Obstacle {
+        let report = claim.report.as_ref().map(|report| report.message.clone()).unwrap_or_default();
+        Obstacle::WorkerStarting { pool: claim.pool.clone(), worker: worker.id.clone(), report }
+    }
+
     pub fn until(&self) -> Option<Timestamp> {
         match self {
             Obstacle::RateLimit { until, .. }
             | Obstacle::ActionLimit { until, .. }
             | Obstacle::WorkspaceAway { until, .. } => Some(*until),
-            Obstacle::WorkspaceDraining { .. } => None,
+            Obstacle::WorkspaceDraining { .. } | Obstacle::WorkerStarting { .. } => None,
         }
     }
 }
@@ -194,6 +211,10 @@ impl fmt::Display for Obstacle {
             }
             Obstacle::WorkspaceDraining { name, worker } => {
                 write!(f, "the worker {worker}, which has the workspace `{name}` and is draining")
+            }
+            Obstacle::WorkerStarting { pool, worker, report } => {
+                let colon = if report.is_empty() { "" } else { ": " };
+                write!(f, "the worker {worker}, which the pool {pool} is starting{colon}{report}")
             }
         }
     }

@@ -45,11 +45,11 @@ impl State {
         self.repositories.get(repo).map(|row| row.settings.limits).unwrap_or_default()
     }
 
-    /// A job keeps a slot only while its next step is evaluated, so there are few to scan.
+    /// The slots of unused claims and of jobs between two steps. A job keeps a slot only while its next step is evaluated, so there are few to scan.
     pub(crate) fn kept_slots(&self, share: &Share) -> u64 {
         let keys = self.indexes.scheduler.jobs.reservations.values().flatten();
-        keys.filter_map(|key| self.runs.get(&key.run)?.origin.share()).filter(|own| own == share).count()
-            as u64
+        let kept = keys.filter_map(|key| self.runs.get(&key.run)?.origin.share()).filter(|own| own == share);
+        kept.count() as u64 + self.unused_claim_count(share)
     }
 
     /// `None` if the share may start no further task.

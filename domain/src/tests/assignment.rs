@@ -54,7 +54,9 @@ fn scan_workers<'a>(state: &'a State, queue: &ReadyQueue<'_>) -> Option<&'a Comp
     }
     workers.retain(|worker| state.indexes.free_slots(worker) > 0);
     workers.retain(|worker| !source.is_suspect || !state.attempts_on(&worker.id).any(Task::is_suspect));
-    workers.into_iter().min_by_key(|worker| (Reverse(state.indexes.free_slots(worker)), worker.id.clone()))
+    workers
+        .into_iter()
+        .min_by_key(|worker| (worker.is_pool, Reverse(state.indexes.free_slots(worker)), worker.id.clone()))
 }
 
 const ACTIONS: [&str; 3] = ["a", "run", "agent"];

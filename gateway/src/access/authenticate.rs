@@ -1,6 +1,6 @@
 //! Finds the credential in a request's headers, and identifies its holder.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use orc_api::credential::{Credential, Kind};
 use orc_domain::{AccessToken, Rules, TokenId, TokenKind};
@@ -112,8 +112,7 @@ impl Gateway {
     /// Another node may have issued the credential a moment ago.
     async fn look_up_with_leader(&self, text: &str) -> Result<Authenticated, Refusal> {
         if text.starts_with(Kind::Task.prefix()) {
-            let grant = self.verify_task(text).await?;
-            return Ok(grant.map(|grant| Principal::Task(Arc::new(grant))).ok_or(Reason::AttemptEnded));
+            return Ok(self.verify_signed(text).await?.ok_or(Reason::AttemptEnded));
         }
         self.cluster.read_barrier().await?;
         Ok(self.look_up(text).unwrap_or(Err(Reason::Unknown)))
@@ -128,7 +127,10 @@ impl Gateway {
             }
             Principal::KeyHolder { key, ends_at } => self.check_key_holder(*key, *ends_at),
             Principal::Task(grant) if !grant.is_current(self) => Err(Reason::AttemptEnded),
-            Principal::Task(_) | Principal::Local => Ok(()),
+            Principal::Claim(id, _) if self.cluster.component(&id.component()).is_none() => {
+                Err(Reason::AttemptEnded)
+            }
+            Principal::Task(_) | Principal::Claim(..) | Principal::Local => Ok(()),
         }
     }
 

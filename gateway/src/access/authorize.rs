@@ -192,6 +192,7 @@ impl Gateway {
             Principal::Token(token) => orc_domain::Caller::Token(token.id),
             _ if self.cluster.rules() < Rules::V4 => return command,
             Principal::Task(grant) => orc_domain::Caller::Attempt(grant.task, grant.token),
+            Principal::Claim(id, _) => orc_domain::Caller::Claim(*id),
             Principal::Local | Principal::KeyHolder { .. } => orc_domain::Caller::Local(self.cluster.node()),
         };
         // Only the audit needs the request id.

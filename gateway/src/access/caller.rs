@@ -23,6 +23,8 @@ pub enum Principal {
     /// A token or a browser session.
     Token(Arc<AccessToken>),
     Task(Arc<TaskGrant>),
+    /// The worker of a claim, with the name that holds the claim's component.
+    Claim(orc_domain::ClaimId, Text),
     /// This node's local key, which has the rights of an admin.
     Local,
     /// A program that has the cluster key. It counts as the local key of any node.
@@ -66,11 +68,12 @@ impl Caller {
         &self.principal
     }
 
-    /// The name of the caller's token, or `local`. A task has no name.
+    /// The name of the caller's token or claim, or `local`. A task has no name.
     pub fn name(&self) -> Option<&str> {
         match &self.principal {
             Principal::Token(token) => Some(&token.name),
             Principal::Local | Principal::KeyHolder { .. } => Some(LOCAL_NAME),
+            Principal::Claim(_, name) => Some(name),
             Principal::Anonymous | Principal::Task(_) => None,
         }
     }
@@ -116,6 +119,7 @@ impl Caller {
                 !need.requires_role() || token.roles.iter().any(|role| covers(*role, need))
             }
             Principal::Task(_) => !need.requires_role(),
+            Principal::Claim(..) => !need.requires_role() || covers(AccessRole::Worker, need),
             Principal::Local | Principal::KeyHolder { .. } => true,
         }
     }
@@ -139,7 +143,9 @@ impl Caller {
             Principal::Token(token) if token.roles == [AccessRole::Worker] => false,
             Principal::Token(token) => !(token.limits.workflows.is_empty() && token.limits.keys.is_empty()),
             Principal::Task(_) => true,
-            Principal::Anonymous | Principal::Local | Principal::KeyHolder { .. } => false,
+            Principal::Anonymous | Principal::Claim(..) | Principal::Local | Principal::KeyHolder { .. } => {
+                false
+            }
         }
     }
 

@@ -38,6 +38,9 @@ impl Gateway {
                 identity.repo_permissions = token::repository_permissions(&self.cluster, row);
             }
             Principal::Task(_) => identity.kind = CallerKind::Task,
+            Principal::Claim(..) => {
+                (identity.kind, identity.info.roles) = (CallerKind::Token, vec![TokenRole::Worker])
+            }
             Principal::Local | Principal::KeyHolder { .. } => {
                 (identity.kind, identity.info.roles) = (CallerKind::Local, vec![TokenRole::Admin])
             }

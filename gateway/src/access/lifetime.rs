@@ -129,7 +129,7 @@ impl Gateway {
     fn next_check(&self, caller: &Caller, horizon: Duration) -> Option<Duration> {
         let delay = match &caller.principal {
             Principal::Anonymous | Principal::Local => None,
-            Principal::Task(_) => Some(ATTEMPT_INTERVAL),
+            Principal::Task(_) | Principal::Claim(..) => Some(ATTEMPT_INTERVAL),
             Principal::KeyHolder { .. } => Some(EXPIRY_INTERVAL),
             Principal::Token(token) => {
                 let left = Duration::from_millis(token.expires_at?.0.saturating_sub(self.cluster.now().0));

@@ -52,7 +52,9 @@ impl<'a> Reach<'a> {
             Principal::Task(grant) => {
                 Reach { started: &grant.start, controlled: &[], keys: &grant.state, events: &grant.events }
             }
-            Principal::Anonymous | Principal::Local | Principal::KeyHolder { .. } => Reach::default(),
+            Principal::Anonymous | Principal::Claim(..) | Principal::Local | Principal::KeyHolder { .. } => {
+                Reach::default()
+            }
         }
     }
 

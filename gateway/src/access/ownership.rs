@@ -9,7 +9,7 @@ use orc_domain::{
 
 use crate::{
     Gateway,
-    access::{Caller, Need},
+    access::{Caller, Need, Principal},
     http::problem::Refusal,
 };
 
@@ -45,7 +45,11 @@ impl Gateway {
     /// Refuses the caller if the component belongs to another name.
     pub(crate) fn check_owner(&self, caller: &Caller, id: &ComponentId) -> Result<(), Refusal> {
         let Some(name) = self.claimant(caller) else { return Ok(()) };
-        match self.cluster.component(id).and_then(|row| row.owner().cloned()) {
+        // Unlike a token, a claim has no right to the components without an owner.
+        if matches!(caller.principal(), Principal::Claim(own, _) if own.component() != *id) {
+            return self.deny(caller, Rejection::ClaimClosed { component: id.clone() }.into());
+        }
+        match self.cluster.component(id).and_then(|row| row.holder().cloned()) {
             Some(owner) if *owner != *name => self.deny(
                 caller,
                 Rejection::from(AccessRejection::NotOwner { component: id.clone(), owner }).into(),
@@ -63,7 +67,7 @@ impl Gateway {
         let repositories = caller.token().and_then(AccessToken::repository_limit);
         let lacks_limit = (limit.is_some() && limit.as_ref() != row.workflow_limit())
             || (repositories.is_some() && repositories != row.repository_limit);
-        if lacks_limit || (row.owner().is_none() && self.enforces()) {
+        if lacks_limit || (row.holder().is_none() && self.enforces()) {
             let Component { id, name, kind, version, capabilities, labels, slots, ttl, .. } = row.clone();
             let info = RegisterComponent { id, name, kind, version, capabilities, labels, slots, ttl };
             self.propose_as(caller, None, Command::RegisterComponent(Box::new(info))).await?.result?;
@@ -75,7 +79,7 @@ impl Gateway {
     pub(crate) async fn check_removal(&self, caller: &Caller, id: &ComponentId) -> Result<(), Refusal> {
         let Some(name) = self.claimant(caller).filter(|_| !caller.has(Need::Operate)) else { return Ok(()) };
         self.cluster.read_barrier().await?;
-        if self.cluster.component(id).is_none_or(|row| row.owner().is_some_and(|owner| **owner == *name)) {
+        if self.cluster.component(id).is_none_or(|row| row.holder().is_some_and(|owner| **owner == *name)) {
             return Ok(());
         }
         let refusal = Refusal::new(codes::FORBIDDEN, format!("component {id} does not belong to {name}"));

@@ -1,17 +1,17 @@
-//! Issues and verifies the credentials of running tasks. A credential names its attempt and carries an HMAC, so
-//! it is stored nowhere. Its body is hexadecimal and has no checksum, because one is written for every task.
+//! Issues and verifies the credentials of running tasks and of claims. A credential names its attempt or claim, and carries
+//! an HMAC, so it is stored nowhere. Its body is hexadecimal and has no checksum, because one is written for every task.
 
 use std::{iter::successors, sync::Arc};
 
 use hmac::{Hmac, KeyInit, Mac};
 use orc_api::setup::TaskCredential;
-use orc_domain::{AccessMode, Permissions, Repeat, Run, RunId, StepIx, TaskId, Text, Token};
+use orc_domain::{AccessMode, ClaimId, Permissions, Repeat, Run, RunId, StepIx, TaskId, Text, Token};
 use orc_runtime::tls::KeyId;
 use parking_lot::Mutex;
 use sha2::Sha256;
 use uuid::Uuid;
 
-use crate::{Gateway, http::problem::Refusal};
+use crate::{Gateway, access::Principal, http::problem::Refusal};
 
 const PREFIX: &str = "orck_";
 const PURPOSE: &str = "task credentials";
@@ -20,6 +20,8 @@ const CLAIM_BYTES: usize = 16 + 4 + 8;
 const TAG_BYTES: usize = 16;
 const LENGTH: usize = PREFIX.len() + 2 * (CLAIM_BYTES + TAG_BYTES);
 const RETIRED_KEY_MS: u64 = 24 * 3_600_000;
+/// No attempt has this fencing token. It marks the credential of a claim, whose id takes the place of the task's.
+const OF_CLAIM: Token = Token(0);
 /// How many retries a task may look back.
 const EARLIER_RUNS_MAX: usize = 100;
 
@@ -58,29 +60,46 @@ impl Gateway {
         Some(sign(mac, task, token))
     }
 
-    /// Returns `None` if the credential is not authentic or its attempt has ended.
-    pub(crate) async fn verify_task(&self, text: &str) -> Result<Option<TaskGrant>, Refusal> {
+    pub(crate) fn claim_credential(&self, id: ClaimId) -> Option<TaskCredential> {
+        self.task_credential(TaskId::Single(Uuid::from_u64_pair(0, id.0)), OF_CLAIM)
+    }
+
+    /// Returns `None` if the credential is not authentic, or its attempt or claim has ended.
+    pub(crate) async fn verify_signed(&self, text: &str) -> Result<Option<Principal>, Refusal> {
         let Some(trust) = self.cluster.replica().trust() else { return Ok(None) };
         let signed = trust
             .key()
             .derive_all(PURPOSE)
             .find_map(|key| Some((verify(keyed(&key.bytes), text)?, key.retired_at_ms)));
         let Some(((task, token), retired_at)) = signed else { return Ok(None) };
-        if let Some(grant) = self.grant(task, token, retired_at) {
-            return Ok(Some(grant));
+        let holder = || match task {
+            TaskId::Single(id) if token == OF_CLAIM => {
+                self.claim_holder(ClaimId(id.as_u64_pair().1), retired_at)
+            }
+            _ => self.grant(task, token, retired_at).map(|grant| Principal::Task(Arc::new(grant))),
+        };
+        if let Some(holder) = holder() {
+            return Ok(Some(holder));
         }
         // Another node may have delivered the attempt a moment ago.
         self.cluster.read_barrier().await?;
-        Ok(self.grant(task, token, retired_at))
+        Ok(holder())
+    }
+
+    fn claim_holder(&self, id: ClaimId, key_retired_at: Option<u64>) -> Option<Principal> {
+        let worker = self.cluster.component(&id.component())?;
+        let name = worker.claim.as_ref()?.holder.clone();
+        self.key_counts(key_retired_at, worker.registered_at.0).then_some(Principal::Claim(id, name))
+    }
+
+    /// A retired key may have leaked, so it does not count for work that began later.
+    fn key_counts(&self, retired_at: Option<u64>, began: u64) -> bool {
+        retired_at.is_none_or(|at| began <= at && self.cluster.now().0.saturating_sub(at) <= RETIRED_KEY_MS)
     }
 
     fn grant(&self, task: TaskId, token: Token, key_retired_at: Option<u64>) -> Option<TaskGrant> {
         let row = self.cluster.task(&task).filter(|row| row.is_current(token))?;
-        // A retired key may have leaked, so it does not count for attempts that began later.
-        let began = row.assignment.as_ref()?.assigned_at.0;
-        if key_retired_at
-            .is_some_and(|at| began > at || self.cluster.now().0.saturating_sub(at) > RETIRED_KEY_MS)
-        {
+        if !self.key_counts(key_retired_at, row.assignment.as_ref()?.assigned_at.0) {
             return None;
         }
         let (mut runs, mut permissions) = (Vec::new(), None);

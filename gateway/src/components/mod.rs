@@ -2,6 +2,8 @@
 
 pub mod attempts;
 pub mod checkout;
+mod claimed_job;
+pub mod claims;
 pub mod durable;
 mod following;
 mod frames;

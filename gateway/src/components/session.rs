@@ -223,7 +223,7 @@ async fn open(
             ConnectError::Rejected(Rejection::Access(AccessRejection::CallerEnded)) => {
                 bye(UNAUTHORIZED.into())
             }
-            ConnectError::Rejected(rejection @ Rejection::Access(_)) => {
+            ConnectError::Rejected(rejection @ (Rejection::Access(_) | Rejection::ClaimClosed { .. })) => {
                 let refusal = Refusal::from(rejection);
                 gateway.count_rejected(caller, &refusal);
                 final_bye(UNAUTHORIZED.into(), refusal)

@@ -241,6 +241,8 @@ impl From<Rejection> for Refusal {
             Rejection::StaleAttempt { .. } => Refusal::new(codes::STALE_ATTEMPT, detail)
                 .hint("drop the attempt: it has ended, was lost or was assigned to another component"),
             Rejection::DependencyUnknown { .. } => Refusal::invalid("/dependencies", detail),
+            Rejection::ClaimClosed { .. } => Refusal::new(codes::FORBIDDEN, detail)
+                .hint("end this worker: if its job is unfinished, the pool starts another one"),
             Rejection::ComponentUnknown { component } => {
                 Refusal::not_found(detail).hint(format!("register it: PUT /api/v1/components/{component}"))
             }

@@ -63,6 +63,7 @@ fn author(by: &Author) -> Data {
         Caller::Token(id) => data.text("token", id),
         Caller::Attempt(task, _) => data.text("taskId", task),
         Caller::Local(node) => data.text("node", node),
+        Caller::Claim(id) => data.text("componentId", id.component()),
     }
 }
 

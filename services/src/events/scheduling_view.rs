@@ -1,7 +1,7 @@
-//! The public names and data of the events about workspaces and rate limits.
+//! The public names and data of the events about workspaces, claims and rate limits.
 
 use orc_api::Millis;
-use orc_domain::{JobEvent, SchedulingEvent, TaskId, WorkspaceKey};
+use orc_domain::{ClaimEvent, JobEvent, SchedulingEvent, TaskId, WorkspaceKey};
 use serde_json::{Value, json};
 
 use crate::render::{data::Data, labels};
@@ -15,6 +15,11 @@ pub fn kind(event: &SchedulingEvent) -> &'static str {
         SchedulingEvent::WorkspaceLost(_) => "workflow.workspaceLost",
         SchedulingEvent::WorkspaceRemoved(_) => "workflow.workspaceRemoved",
         SchedulingEvent::WorkspaceMoved(_) => "workflow.workspaceMoved",
+        SchedulingEvent::Claim(event) => match **event {
+            ClaimEvent::Created { .. } | ClaimEvent::Joined { .. } => "task.claimed",
+            ClaimEvent::Reported { .. } => "component.claimReported",
+            ClaimEvent::StartFailed { .. } => "task.claimFailed",
+        },
         SchedulingEvent::Job(event) => match **event {
             JobEvent::Interrupted { .. } => "workflow.workspaceMoved",
             JobEvent::Lost { .. } => "workflow.workspaceLost",
@@ -58,6 +63,18 @@ pub fn describe(event: &SchedulingEvent) -> (String, Data) {
         SchedulingEvent::WorkspaceLost(key)
         | SchedulingEvent::WorkspaceRemoved(key)
         | SchedulingEvent::WorkspaceMoved(key) => of_workspace(key, data),
+        SchedulingEvent::Claim(event) => match &**event {
+            ClaimEvent::Created { id, pool, task } => {
+                of_task(*task, data.text("componentId", id.component()).text("poolId", pool))
+            }
+            ClaimEvent::Joined { claim, task } => of_task(*task, data.text("componentId", claim)),
+            ClaimEvent::Reported { claim, report } => {
+                (claim.to_string(), data.text("componentId", claim).text("message", &report.message))
+            }
+            ClaimEvent::StartFailed { claim, task, reason, .. } => {
+                of_task(*task, data.text("componentId", claim).text("reason", reason))
+            }
+        },
         SchedulingEvent::Job(event) => match &**event {
             JobEvent::Interrupted { workspace, cause }
             | JobEvent::Lost { workspace, cause }

@@ -35,6 +35,7 @@ export const RULES = {
     getBatch cancelBatch listBudgets raiseBudget getCluster countArtifacts downloadBackup getClusterConfig
     changeClusterConfig listNodes addNode removeNode getNode promoteNode createRaftSnapshot transferLeadership
     upgradeCluster listComponents broadcastMessage deregisterComponent getComponent registerComponent
+    reportClaims getClaim
     connectComponent drainComponent sendComponentHeartbeat listQueuedMessages sendMessage poll postEvent getEvent
     listHooks listHookDeliveries listDeadMessages dropDeadMessages requeueDeadMessages getMessage acknowledgeMessage
     returnMessage replyToMessage addRepo removeRepo setRepo checkRepo repairRepo startRun deleteRun listSchedules

@@ -20,6 +20,7 @@ mod one;
 mod operator;
 mod panics;
 mod pipelines;
+mod pools;
 mod power;
 mod repositories;
 mod rules;

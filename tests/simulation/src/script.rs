@@ -113,6 +113,7 @@ fn begin_load(harness: &Rc<Harness>, rng: &mut Rng) -> (JoinSet<Result<()>>, Joi
     }
     if harness.has_newest_rules.get() {
         starts.spawn_local(functions::run(harness.clone(), rng.fork()));
+        starts.spawn_local(crate::pools::run(harness.clone(), rng.fork()));
     }
     (load, starts)
 }

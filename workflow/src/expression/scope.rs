@@ -129,6 +129,17 @@ pub(super) struct Scope<'a> {
     inputs: OnceCell<Rc<Value>>,
     /// The names bound by [`Scope::bind`]. They shadow all other names.
     bound: RefCell<Vec<(String, Value)>>,
+    /// Set in the scope of a step that has not begun.
+    ahead: Option<Ahead>,
+}
+
+/// What a step that has not begun cannot know yet.
+#[derive(Default)]
+struct Ahead {
+    /// The ids of steps and the names of items in the blocks between the step and the nearest live run.
+    hidden: BTreeSet<String>,
+    /// The step is in a template that has not begun, so no frame is its own.
+    is_detached: bool,
 }
 
 /// The value of an expression, together with the variables used to compute it.
@@ -178,6 +189,51 @@ impl<'a> Scope<'a> {
             time: TimeLimit::new(TIME_MAX),
             inputs: OnceCell::new(),
             bound: RefCell::default(),
+            ahead: None,
+        }
+    }
+
+    /// A scope in the run at `level` that refuses each expression whose value may still change.
+    pub(super) fn ahead(family: &'a RunAncestry, level: usize, point: EvalPoint) -> Self {
+        fn mark(scope: &mut Scope<'_>) {
+            scope.ahead = Some(Ahead::default());
+            scope.template.iter_mut().for_each(|(_, caller)| mark(caller));
+        }
+        let mut scope = Scope::from_level(family, level, point);
+        mark(&mut scope);
+        scope
+    }
+
+    /// The scope inside a template that has not begun. Its `inputs` are `None` if they are not known yet.
+    pub(super) fn enter_template(self, used: &'a TemplateUse, inputs: Option<&Json>) -> Self {
+        let mut inner = Scope::ahead(self.family, self.level, EvalPoint::Outputs);
+        inner.inputs = OnceCell::from(Rc::new(inputs.map_or(Value::Null, parsed)));
+        inner.ahead = Some(Ahead { is_detached: true, ..Ahead::default() });
+        inner.template = Some((used, Box::new(self)));
+        inner
+    }
+
+    pub(super) fn hide<'n>(&mut self, names: impl IntoIterator<Item = &'n str>) {
+        self.ahead.get_or_insert_default().hidden.extend(names.into_iter().map(str::to_owned));
+    }
+
+    /// Whether a path will have its present value when the step begins.
+    fn is_settled(&self, ahead: &Ahead, path: &Path) -> bool {
+        let second = path.names.get(1).map(String::as_str);
+        match path.root() {
+            "trigger" | "env" => true,
+            "git" if self.git().is_some() => true,
+            "inputs" => !self.inputs().is_null(),
+            "run" => matches!(second, Some("id" | "url" | "workflow" | "number" | "createdAt")),
+            "steps" => {
+                second.filter(|id| !ahead.is_detached && !ahead.hidden.contains(*id)).is_some_and(|id| {
+                    let mut steps =
+                        self.frames.iter().flat_map(|frame| frame.steps.iter().zip(&frame.run.steps));
+                    steps.find(|(def, _)| *def.id == *id).is_some_and(|(_, step)| step.status.is_terminal())
+                })
+            }
+            "vars" | "repeat" | "output" => false,
+            name => !ahead.hidden.contains(name) && !self.inputs().is_null(),
         }
     }
 
@@ -208,6 +264,13 @@ impl<'a> Scope<'a> {
         }
         let program = cache::program(source)?;
         let paths = program.paths();
+        if let Some(ahead) = &self.ahead
+            && (program.status().next().is_some()
+                || program.keys().next().is_some()
+                || !paths.iter().all(|path| self.is_settled(ahead, path)))
+        {
+            return Err(ExpressionError::UnknownName { name: truncated(source), have: String::new() });
+        }
         let mut roots: BTreeMap<&str, Value> = BTreeMap::new();
         for path in &paths {
             if !roots.contains_key(path.root())
@@ -475,7 +538,7 @@ impl<'a> Scope<'a> {
     fn bare(&self, name: &str) -> Result<Option<Value>, ExpressionError> {
         let bound =
             self.bound.borrow().iter().find(|(known, _)| known == name).map(|(_, value)| value.clone());
-        if bound.is_some() {
+        if bound.is_some() || self.ahead.as_ref().is_some_and(|ahead| ahead.is_detached) {
             return Ok(bound);
         }
         for (place, frame) in self.frames.iter().enumerate() {

@@ -76,7 +76,7 @@ fn of_step(family: &RunAncestry, place: StepIx) -> Result<Evaluated, ExpressionE
             return Ok(Evaluation::Skip(decision).into());
         }
     }
-    let mut filler = TemplateFiller { scope: &scope, bytes: 0 };
+    let mut filler = TemplateFiller::new(&scope);
     Ok(match &step.kind {
         StepKind::Condition { expression, .. } => Evaluation::Condition(decide(&scope, expression)?).into(),
         StepKind::Task { .. } => of_task(family, step, &mut filler)?.into(),
@@ -189,7 +189,11 @@ pub(super) struct TemplateFiller<'s> {
     bytes: usize,
 }
 
-impl TemplateFiller<'_> {
+impl<'s> TemplateFiller<'s> {
+    pub(super) fn new(scope: &'s Scope<'s>) -> Self {
+        TemplateFiller { scope, bytes: 0 }
+    }
+
     pub(super) fn text(&mut self, template: &str) -> Result<String, ExpressionError> {
         Ok(text_of(&parsed(&self.fill(&quoted(template))?)))
     }

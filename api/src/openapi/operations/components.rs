@@ -48,6 +48,17 @@ fn registry() -> Vec<Operation> {
             .writes()
             .optional_body::<DrainComponent>(r#"{"deadline": "10m"}"#)
             .ok::<ComponentView>("The component."),
+        post(COMPONENT_CLAIMS, "reportClaims", "Report and read the claims of a pool")
+            .about("A [pool](/docs/reference/worker-protocol#pools) starts one worker for each claim.")
+            .optional_body::<crate::pools::ReportClaims>(r#"{"wait": 500}"#)
+            .ok::<crate::pools::Claims>(
+                "All claims, as soon as they differ from the reported ones or when `wait` is over.",
+            )
+            .fails(&[409]),
+        get(COMPONENT_CLAIM, "getClaim", "Get the claim of a worker")
+            .reads()
+            .example_ids(&["$CLAIM"])
+            .ok::<crate::pools::Claim>("The claim."),
         delete(COMPONENT, "deregisterComponent", "Deregister a component")
             .writes()
             .empty(204, "The component is removed."),

@@ -10,7 +10,7 @@ use crate::{
     },
 };
 
-/// The next task of a job that has kept its slot, or whose worker is draining or unfit.
+/// The next task of a job that has kept its slot, or whose worker is draining, unfit or that of a claim.
 pub(crate) fn next_task(state: &State) -> Option<(&Task, &Component)> {
     let jobs = &state.indexes.scheduler.jobs;
     let reserved = jobs.reservations.iter().find_map(|(id, keys)| {
@@ -68,8 +68,12 @@ pub(crate) fn has_its_job(state: &State, id: &ComponentId) -> bool {
     state.has(RuleChange::WorkersFinishJobs) && state.components.get(id).is_some_and(is_due)
 }
 
-fn first_on_disk<'a>(state: &'a State, worker: &Component) -> Option<&'a Task> {
-    first_for(state, worker, queued_on(state, worker.labels.get(DISK_LABEL)?))
+fn first_on_disk<'a>(state: &'a State, worker: &'a Component) -> Option<&'a Task> {
+    first_for(
+        state,
+        worker,
+        queued_on(state, worker.labels.get(DISK_LABEL)?).chain(state.claimed_tasks(worker)),
+    )
 }
 
 fn queued_on<'a>(state: &'a State, disk: &Text) -> impl Iterator<Item = &'a Task> + use<'a> {

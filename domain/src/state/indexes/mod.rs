@@ -190,6 +190,7 @@ impl Indexes {
         for task in state.tasks.share_from(Bound::Unbounded) {
             indexes.add_task(&task, None);
         }
+        state.components.iter().for_each(|(_, component)| indexes.set_claim(component, None, true));
         for (_, component) in state.components.iter() {
             indexes.add_component(component);
         }
@@ -288,7 +289,7 @@ impl Indexes {
         self.backlog.add(task);
         self.shares.set_task(task, true);
         self.scheduler.set_task(task, true);
-        if task.status == TaskStatus::Queued && !task.is_held() {
+        if task.status == TaskStatus::Queued && !task.is_held() && task.claim.is_none() {
             self.set_queued(task, true);
         }
         for dependency in &task.waits_for {
@@ -304,7 +305,7 @@ impl Indexes {
         self.backlog.remove(task);
         self.shares.set_task(task, false);
         self.scheduler.set_task(task, false);
-        if task.status == TaskStatus::Queued && !task.is_held() {
+        if task.status == TaskStatus::Queued && !task.is_held() && task.claim.is_none() {
             self.set_queued(task, false);
         }
         for dependency in &task.waits_for {
@@ -361,18 +362,19 @@ impl Indexes {
     }
 
     pub(crate) fn free_slots(&self, component: &Component) -> u32 {
-        if component.live_session().is_none() || component.draining {
+        if component.live_session().is_none() || component.draining || component.claim.is_some() {
             return 0;
         }
         component.slots.saturating_sub(self.used_slots(&component.id))
     }
 
-    /// Counts the running attempts, and the slots that jobs keep for their next step.
+    /// Counts the running attempts, the slots that jobs keep for their next step, and the claims of a pool.
     pub(crate) fn used_slots(&self, id: &ComponentId) -> u32 {
         let running = self.running_on.get(id).map_or(0, BTreeSet::len);
         let reserved = self.scheduler.jobs.reservations.get(id).map_or(0, BTreeSet::len);
         let replaced = self.replaced_on.get(id).map_or(0, BTreeSet::len);
-        u32::try_from(running - replaced + reserved).unwrap_or(u32::MAX)
+        let claimed = self.scheduler.claims.of_pool.get(id).map_or(0, BTreeSet::len);
+        u32::try_from(running - replaced + reserved + claimed).unwrap_or(u32::MAX)
     }
 
     pub(crate) fn add_schedule(&mut self, schedule: &Schedule) {
@@ -486,6 +488,9 @@ impl Indexes {
                     && (has_waits || task.id.step().is_some_and(|step| self.approvals.contains(&step)))
             }
             Some(WakeUp::Resume) => entries == 0,
+            Some(WakeUp::Queue) if let Some(claim) = &task.claim => {
+                entries == 0 && self.scheduler.claims.unused.contains(claim)
+            }
             Some(WakeUp::Dependencies) => blocked() == task.waits_for.len() && queued() + running() == 0,
             Some(WakeUp::Queue) => entries == 1 && queued() == 1,
             Some(WakeUp::Attempt) => entries == 1 && running() == 1 && (due() == 1 || task.absence.is_some()),
@@ -570,12 +575,14 @@ impl Indexes {
     }
 
     pub(crate) fn counts(&self, state: &State) -> Counts {
+        let claimed = state.unused_claims().flat_map(|(worker, _)| state.claimed_tasks(worker));
         Counts {
             runs_queued: self.admission.queued() as usize,
             runs_active: self.admission.executing().len() + self.admission.suspended() as usize,
             runs_waiting: self.admission.suspended() as usize,
             tasks_live: state.tasks.len(),
-            tasks_queued: self.queues.values().map(BTreeSet::len).sum(),
+            tasks_queued: self.queues.values().map(BTreeSet::len).sum::<usize>()
+                + claimed.filter(|task| !task.is_held()).count(),
             tasks_running: self.running as usize,
             components: state.components.len(),
             components_connected: state.components.iter().filter(|(_, c)| c.live_session().is_some()).count(),

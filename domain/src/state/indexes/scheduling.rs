@@ -30,6 +30,7 @@ pub(crate) struct Scheduler {
     /// The tasks that cannot be placed.
     pub refused: BTreeSet<TaskId>,
     pub jobs: Jobs,
+    pub claims: Claims,
     pub workspace_tasks: BTreeMap<WorkspaceKey, BTreeSet<TaskId>>,
     /// The bound workspaces that are not lost, by disk and id.
     pub folders: BTreeMap<(Text, Text), WorkspaceKey>,
@@ -58,7 +59,7 @@ pub(crate) struct Jobs {
     pub reservations: BTreeMap<ComponentId, BTreeSet<WorkspaceKey>>,
     /// The queued tasks of bound jobs, by disk.
     pub queued: BTreeMap<Text, BTreeSet<TaskId>>,
-    /// The connected workers that only finish their jobs, because they are draining or offer no slots.
+    /// The connected workers that only finish their jobs, because they are draining, offer no slots or have a claim.
     pub closed_workers: BTreeSet<ComponentId>,
     /// The interrupted jobs whose tasks have just changed. The set is empty between events.
     pub unsettled: BTreeSet<WorkspaceKey>,
@@ -66,6 +67,13 @@ pub(crate) struct Jobs {
     pub interrupted: BTreeSet<WorkspaceKey>,
     /// The jobs that may need a seal as soon as they wait.
     pub seals_due: BTreeSet<WorkspaceKey>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Claims {
+    pub of_pool: BTreeMap<ComponentId, BTreeSet<ComponentId>>,
+    pub unused: BTreeSet<ComponentId>,
+    pub unused_by_share: BTreeMap<Share, BTreeSet<ComponentId>>,
 }
 
 /// A queue. Its head has only tasks that their own rate limits allow to start.
@@ -165,6 +173,19 @@ impl Indexes {
         }
     }
 
+    /// Takes or frees a slot of the claim's pool. `pools` is `None` while the components are not indexed yet.
+    pub(crate) fn set_claim(
+        &mut self,
+        worker: &Component,
+        pools: Option<&Table<ComponentId, Component>>,
+        is_in: bool,
+    ) {
+        let Some(claim) = &worker.claim else { return };
+        self.relist(pools.and_then(|pools| pools.get(&claim.pool)), |indexes| {
+            set_entry(&mut indexes.scheduler.claims.of_pool, &claim.pool, &worker.id, is_in);
+        });
+    }
+
     /// `workers` is `None` while the components are not indexed yet.
     pub(crate) fn set_workspace(
         &mut self,
@@ -204,7 +225,7 @@ impl Scheduler {
         if task.wake_up() != Some(WakeUp::Queue) {
             return;
         }
-        if task.is_paced() {
+        if task.is_paced() && task.claim.is_none() {
             self.lanes.set_task(task, is_in);
         }
         if let Some(disk) = task.disk() {
@@ -217,12 +238,18 @@ impl Scheduler {
     }
 
     pub(super) fn set_component(&mut self, component: &Component, is_in: bool) {
+        if let Some(claim) = component.claim.as_ref().filter(|claim| claim.is_unused()) {
+            set_member(&mut self.claims.unused, Some(component.id.clone()), is_in);
+            if let Some(share) = claim.share.as_deref() {
+                set_entry(&mut self.claims.unused_by_share, share, &component.id, is_in);
+            }
+        }
         if let Some(limit) = component.workflow_limit() {
             set_entry(&mut self.limited_workers, limit, &component.id, is_in);
         }
         if let Some(disk) = component.session.as_ref().and(component.labels.get(DISK_LABEL)) {
             set_entry(&mut self.disks.workers, disk, &component.id, is_in);
-            let is_closed = component.draining || component.slots == 0;
+            let is_closed = component.draining || component.slots == 0 || component.claim.is_some();
             set_member(&mut self.jobs.closed_workers, is_closed.then(|| component.id.clone()), is_in);
             self.disks.check(disk);
         }

@@ -6,6 +6,7 @@ mod audit;
 mod authority;
 mod callers;
 mod certificates;
+mod claims;
 mod command_line;
 mod dashboard;
 mod founding;

@@ -248,6 +248,7 @@ pub(super) fn task() -> Task {
         placement: None,
         overdue: None,
         time_left: None,
+        claim: None,
         journal: None,
         job: None,
         withdrawn_count: 0,
@@ -357,6 +358,8 @@ pub(super) fn component() -> Component {
         has_drain_expired: false,
         process: None,
         last_session: None,
+        is_pool: false,
+        claim: None,
         repository_limit: None,
         is_reserved: false,
         session: Some(Session {

@@ -20,6 +20,7 @@ pub fn of_obstacle(obstacle: &Obstacle) -> WaitingFor {
         Obstacle::WorkspaceAway { worker, .. } | Obstacle::WorkspaceDraining { worker, .. } => {
             ("workspace", worker.to_string())
         }
+        Obstacle::WorkerStarting { worker, .. } => ("claim", worker.to_string()),
     };
     WaitingFor {
         on: vec![on],

@@ -67,7 +67,8 @@ approve      w   POST       approvals/:approval/approve approvals/:approval/reje
 own          -   POST       tasks/:task/questions tasks/:task/journal tasks/:task/awaits
 work         -   GET        components/:component/connect
 own          -   PUT        components/:component
-own          -   POST       components/:component/poll components/:component/heartbeat
+own          -   POST       components/:component/poll components/:component/heartbeat components/:component/claims
+read|own     -   GET        components/:component/claim
 own          t   POST       tasks/:task/heartbeat
 work         t   POST       tasks/:task/logs
 own          -   POST       tasks/:task/complete tasks/:task/fail tasks/:task/spending tasks/:task/checkout tasks/:task/repository

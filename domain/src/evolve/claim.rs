@@ -1,0 +1,95 @@
+//! Applies events to [claims](crate::Claim), and takes their tasks out of the queues and back.
+
+use alloc::{boxed::Box, format, vec, vec::Vec};
+
+use super::{reservation, scheduling::take_turn, share};
+use crate::{
+    Claim, ClaimEvent, ClaimId, Component, ComponentId, State, TaskId, TaskStatus, Workspace,
+    decide::claim::INHERITED_LABELS,
+};
+
+pub(super) fn changed(state: &mut State, event: &ClaimEvent) {
+    let now = state.meta.now;
+    match event {
+        ClaimEvent::Created { id, pool, task } => created(state, *id, pool, *task),
+        ClaimEvent::Joined { claim, task } => {
+            // A step that starts again has the id of its earlier task.
+            change(state, claim, |claim| claim.tasks.extend((!claim.tasks.contains(task)).then_some(*task)));
+            leave_queue(state, *task, claim);
+        }
+        ClaimEvent::Reported { claim, report } => state.change_component(claim, |worker| {
+            worker.idle_since = worker.idle_since.map(|_| now);
+            worker.claim.iter_mut().for_each(|claim| claim.report = Some(report.clone()));
+        }),
+        ClaimEvent::StartFailed { task, retry_at, .. } => state.change_task(task, |task| {
+            (task.claim, task.withdrawn_count) = (None, task.withdrawn_count + 1);
+            if *retry_at > now {
+                (task.status, task.retry_at) = (TaskStatus::Retrying, Some(*retry_at));
+            }
+        }),
+    }
+}
+
+fn created(state: &mut State, id: ClaimId, pool: &ComponentId, task: TaskId) {
+    let (Some(first), Some(of_pool), now) =
+        (state.tasks.get(&task), state.components.get(pool), state.meta.now)
+    else {
+        return;
+    };
+    let (component, mut labels) = (id.component(), of_pool.labels.clone());
+    labels.retain(|name, _| INHERITED_LABELS.contains(&&**name));
+    let claim = Claim {
+        id,
+        holder: format!("claim:{component}").into(),
+        pool: pool.clone(),
+        share: first.share.clone(),
+        workspace: first.workspace().map(|used| used.key.clone()),
+        tasks: vec![task],
+        has_worker: false,
+        report: None,
+    };
+    state.put_component(Component {
+        id: component.clone(),
+        name: component.as_str().into(),
+        kind: "claim".into(),
+        version: "".into(),
+        capabilities: Vec::new(),
+        slots: 0,
+        registered_at: now,
+        draining: false,
+        drain_until: None,
+        session: None,
+        ttl: Some(Workspace::absence_max(state.config())),
+        idle_since: Some(now),
+        rounds: 0,
+        has_drain_expired: false,
+        repository_limit: reservation::repository_limit(state, &labels),
+        is_reserved: reservation::is_reserved(state, &labels),
+        labels,
+        process: None,
+        last_session: None,
+        is_pool: false,
+        claim: Some(Box::new(claim)),
+    });
+    leave_queue(state, task, &component);
+}
+
+fn leave_queue(state: &mut State, id: TaskId, claim: &ComponentId) {
+    let Some(task) = state.tasks.share(&id) else { return };
+    take_turn(state, &task);
+    share::task_assigned(state, &task);
+    state.change_task(&id, |task| task.claim = Some(claim.clone()));
+}
+
+/// Frees the tasks of a claim that is used or ends. The workspace then keeps a job on its worker.
+pub(super) fn release_tasks(state: &mut State, id: &ComponentId) {
+    let Some(worker) = state.components.get(id).filter(|worker| worker.claim.is_some()) else { return };
+    for task in Vec::from_iter(state.claimed_tasks(worker).map(|task| task.id)) {
+        state.change_task(&task, |task| task.claim = None);
+    }
+    change(state, id, |claim| claim.tasks.clear());
+}
+
+fn change(state: &mut State, id: &ComponentId, change: impl FnOnce(&mut Claim)) {
+    state.change_component(id, |worker| _ = worker.claim.as_deref_mut().map(change));
+}
