@@ -2,6 +2,7 @@
 
 pub(crate) mod isolation;
 pub(crate) mod network;
+mod pod;
 
 use std::{
     fs, io,
@@ -106,9 +107,15 @@ pub struct WorkerArgs {
     /// Stays with the first node of --addr that answers, instead of moving to the leader
     #[arg(long, env = "ORC_WORKER_NO_FOLLOW_LEADER", value_parser = clap::builder::FalseyValueParser::new())]
     no_follow_leader: bool,
+    /// The part that this process plays in a pod of `orc bridge kubernetes`
+    #[arg(long, hide = true, value_enum, value_name = "STAGE")]
+    pod: Option<pod::Stage>,
 }
 
 pub(super) async fn run(global: &Global, args: WorkerArgs) -> Result<(), Failure> {
+    if let Some(stage) = args.pod {
+        return Box::pin(pod::run(global, &args, stage)).await;
+    }
     supervise_if_first_process().await?;
     // The client keeps retrying, because the worker may start before the cluster does.
     let client = connect::builder(global)?.follow_leader(!args.no_follow_leader).build()?;

@@ -127,7 +127,8 @@ impl TaskHandler for Guarded {
     fn worker_labels(&self) -> Vec<(String, String)> {
         let mut labels = self.inner.worker_labels();
         labels.retain(|(name, _)| name != abilities::CHECKOUT.label || GIT_VERSION.is_some());
-        if self.workdir.workspaces.is_some() && crate::toolchains::MICROMAMBA.is_some() {
+        let has_room_for_tools = self.workdir.workspaces.is_some() && self.workdir.pod.is_none();
+        if has_room_for_tools && crate::toolchains::MICROMAMBA.is_some() {
             labels.push(abilities::TOOLS.pair());
         }
         labels
@@ -174,6 +175,9 @@ impl Guarded {
             };
             if result.is_err() {
                 crate::process::confirm_result().await;
+                if let Some(pod) = &workdir.pod {
+                    pod.confirm_failure(&ctx).await;
+                }
             }
             let result = match (result, &workdir.isolation.engine) {
                 (Err(error), Some(engine)) if uses_containers(&ctx) => {

@@ -23,6 +23,7 @@ mod json;
 mod masks;
 mod output;
 mod place;
+mod pod;
 mod process;
 mod proxy;
 mod redaction;
@@ -46,7 +47,7 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
-use orc_api::abilities;
+use orc_api::abilities::{self, Ability};
 use orc_client::{TaskError, TaskHandler, Worker};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
@@ -56,6 +57,7 @@ pub use container::{ContainerEngine, NoContainerEngine};
 pub use exec::{exec_handler, exec_handler_in};
 pub use files::{UnpackError, remove_tree, unpack_artifact};
 pub use isolation::Isolation;
+pub use pod::{Pod, pod_labels};
 pub use process::{exit_if_terminated_with_children, signal_mask_has, supervise_if_first_process};
 pub use proxy::{InvalidNetwork, Network};
 pub use sandbox::{NoSandbox, Sandbox};
@@ -121,13 +123,13 @@ pub fn builtin_in(worker: Worker, allow: &[&str], workdir: &Workdir) -> Result<W
     workdir.remove_unused();
     let worker = worker.labels(workdir.workspaces.iter().flat_map(Workspaces::labels));
     let worker = workdir.workspaces.iter().fold(worker, |worker, workspaces| {
-        let labels = [abilities::CHECKPOINT.pair::<&str>(), abilities::JOB.pair(), abilities::SEAL.pair()];
         worker
-            .labels(labels)
+            .labels(workspaces::ABILITIES.map(Ability::pair::<&str>))
             .labels([(abilities::PATHS_LABEL, workspaces.paths_id())])
             .unfit_while(workspaces.space().fault.subscribe())
     });
     let worker = worker.labels(workdir.isolation.labels()).labels(equipment(allow, workdir));
+    let worker = worker.labels(workdir.pod.iter().flat_map(|_| pod::ABILITIES.map(Ability::pair::<&str>)));
     let worker = if allow.contains(&"agent") { answer_key_tests(worker, workdir) } else { worker };
     allow.iter().try_fold(worker, |worker, &name| {
         let handler: Arc<dyn TaskHandler> = match name {

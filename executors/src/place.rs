@@ -1,4 +1,4 @@
-//! Runs the programs of an attempt where its step asks: on the machine, in a sandbox or in a container.
+//! Runs the programs of an attempt where its step asks: on the machine, in a sandbox, in a container or in a pod.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -83,7 +83,9 @@ impl Place<'_> {
         self.add_variables(&mut program)?;
         program.env.extend(links.variables());
         let masks = program.masks.get_or_insert_with(|| Masks::of(ctx, dir)).clone();
-        let ended = if let Some(container) = &setup.container {
+        let ended = if let Some((pod, container)) = setup.pod.as_ref().zip(setup.container.as_ref()) {
+            Box::pin(pod.run(self, container, program, on_stop)).await
+        } else if let Some(container) = &setup.container {
             let job = container::Job {
                 engine: workdir.isolation.engine()?,
                 container,

@@ -28,6 +28,7 @@ use self::transfers::Destination;
 use crate::checkout::Checkout;
 use crate::files::{self, Selection, Sources};
 use crate::job::ConfinedFolders;
+use crate::pod::Pod;
 use crate::sandbox::SandboxSetup;
 use crate::store_outage::{Work, wait_out};
 use crate::toolchains::Toolchain;
@@ -45,6 +46,9 @@ pub(crate) struct StepSetup {
     #[serde(deserialize_with = "cache::list")]
     cache: Vec<CacheSetup>,
     pub(crate) container: Option<Container>,
+    /// The pod that has this container.
+    #[serde(skip)]
+    pub(crate) pod: Option<Pod>,
     /// Identifies the content of the container's image, if a cache needs that.
     #[serde(skip)]
     image_hash: Option<String>,
@@ -132,8 +136,13 @@ impl StepSetup {
         self.container.is_some() || self.sandbox.is_some()
     }
 
-    /// The setup of a service that runs as a process beside this step. It has a sandbox if the step is isolated.
+    /// The setup of a service that runs as a process beside this step. It has a sandbox if the step is isolated,
+    /// except in a pod, where it shares the step's container.
     pub(crate) fn of_service(&self, hosts: &[String]) -> Self {
+        if self.pod.is_some() {
+            let (pod, container) = (self.pod.clone(), self.container.clone());
+            return Self { pod, container, confined: self.confined, ..Self::default() };
+        }
         let is_of_agent = self.sandbox.as_ref().is_some_and(|sandbox| sandbox.is_of_agent);
         let sandbox =
             self.is_isolated().then(|| SandboxSetup { hosts: hosts.to_vec(), access: false, is_of_agent });
@@ -142,6 +151,9 @@ impl StepSetup {
 
     /// The folder whose `home` is the home of an isolated step.
     pub(crate) fn home_parent(&self, dir: &AttemptDir, attempt: &Path) -> PathBuf {
+        if let Some(pod) = self.pod.as_ref().filter(|_| dir.workspace.is_none()) {
+            return pod.volume().confined();
+        }
         let shared = ConfinedFolders::of(dir).filter(|_| self.is_isolated() && !self.has_own_home);
         shared.map_or_else(|| attempt.to_owned(), |shared| shared.parent)
     }

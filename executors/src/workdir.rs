@@ -13,7 +13,7 @@ use orc_client::{TaskCtx, TaskError};
 use crate::setup::StepSetup;
 use crate::stable_folder::StableFolder;
 use crate::workspaces::copies::Copies;
-use crate::{Isolation, Workspace, Workspaces, process};
+use crate::{Isolation, Pod, Workspace, Workspaces, process};
 
 /// The placeholder for the run's id in a folder name.
 const RUN: &str = "{run}";
@@ -39,6 +39,8 @@ pub struct Workdir {
     pub(crate) workspaces: Option<Workspaces>,
     env: Vec<(String, String)>,
     pub(crate) isolation: Arc<Isolation>,
+    /// The pod whose containers run all scripts. It replaces `isolation`.
+    pub(crate) pod: Option<Pod>,
     pub(crate) has_job_homes: bool,
     pub(crate) services: Arc<crate::services::Registry>,
 }
@@ -169,6 +171,10 @@ impl Workdir {
         Self { isolation: Arc::new(isolation), ..self }
     }
 
+    pub(crate) fn in_pod(self, pod: Pod) -> Self {
+        Self { pod: Some(pod), ..self }
+    }
+
     /// The folders that contain the files of several runs.
     #[must_use]
     pub fn folders_of_runs(&self) -> Vec<PathBuf> {
@@ -186,7 +192,11 @@ impl Workdir {
             checkout.is_stamped =
                 self.has_agents.load(Ordering::Relaxed) || crate::checkpoint::is_sealed(ctx);
         }
-        isolation.check(&setup).map(|()| setup)
+        match &self.pod {
+            Some(pod) => pod.admit(&mut setup)?,
+            None => isolation.check(&setup)?,
+        }
+        Ok(setup)
     }
 
     /// Whether a variable is one of the worker's, and holds a credential.
@@ -269,6 +279,11 @@ impl Workdir {
             let dir = AttemptDir::inside(workspace.path().to_owned(), step_dir);
             return Ok(AttemptDir { workspace: Some(workspace), ..dir });
         }
+        if let Some(pod) = &self.pod {
+            let work = pod.volume().enter_empty(ctx.task_id());
+            let work = work.map_err(|error| crate::faults::before_start(crate::place::no_folder(error)))?;
+            return self.resolve(ctx, step_dir, &work);
+        }
         if let Some(shared) = self.shared_for(ctx) {
             ctx.alive_while(shared.link_earlier_folder(ctx)).await;
         } else if let Some(name) = path_name(ctx) {
@@ -289,8 +304,8 @@ impl Workdir {
     ) -> Result<AttemptDir, TaskError> {
         let Some(shared) = self.shared_for(ctx) else {
             // A relative `workdir` starts at the worker's current directory only if the step has no setup.
-            let is_contained =
-                ctx.setup().is_some_and(|setup| setup.step.keys().any(|field| field != "mergeStreams"));
+            let is_contained = self.pod.is_some()
+                || ctx.setup().is_some_and(|setup| setup.step.keys().any(|field| field != "mergeStreams"));
             if let Some(step_dir) = step_dir.as_ref().filter(|path| is_contained && path.is_relative()) {
                 crate::files::open_inside(temp_dir, step_dir, true).map_err(|error| {
                     TaskError::permanent("NO_FOLDER", format!("the `workdir` cannot be made: {error}"))

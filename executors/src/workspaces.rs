@@ -2,7 +2,8 @@
 //!
 //! The workers of a machine share a base folder, in which each locks one numbered root. The cluster knows a
 //! root as a disk. A workspace is the folder `BASE/ROOT/ID/work`, and its attempts lock `BASE/ROOT/ID`.
-//! If it has caches or seals, `stable_paths` keeps its folder `work` in another place.
+//! If it has caches or seals, `stable_paths` keeps its folder `work` in another place. In a pod, that folder is the one
+//! that its containers mount.
 
 mod attempts;
 pub(crate) mod copies;
@@ -19,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use orc_api::abilities;
+use orc_api::abilities::{self, Ability};
 use orc_client::wire::LogStream;
 use orc_client::wire::setup::WorkspaceOrder;
 use orc_client::{Client, TaskCtx, TaskError};
@@ -31,7 +32,10 @@ use self::copies::Copies;
 use self::stable_paths::StablePaths;
 use crate::checkpoint::effects::Overlap;
 use crate::files::{about, remove_tree};
+use crate::pod::Volume;
 
+/// What a worker with workspaces offers, besides [`Workspaces::labels`].
+pub(crate) const ABILITIES: [Ability; 3] = [abilities::CHECKPOINT, abilities::JOB, abilities::SEAL];
 /// The file that identifies a root.
 const DISK_FILE: &str = "disk.json";
 /// The file beside `work` that names the workspace's cluster. Another cluster may appear at the same address.
@@ -63,6 +67,7 @@ struct Claim {
 struct Root {
     path: PathBuf,
     disk: Disk,
+    pod: Option<Arc<Volume>>,
 }
 
 /// The content of [`DISK_FILE`].
@@ -124,7 +129,7 @@ impl Workspaces {
     /// Gives an empty workspace the path `wanted` if this worker can offer it, and otherwise a path of its own.
     pub(crate) fn claim_path(&self, id: &str, wanted: Option<&Path>) -> io::Result<()> {
         let root = &self.0.root.path;
-        if stable_paths::path_of(root, id).is_some() {
+        if self.0.root.pod.is_some() || stable_paths::path_of(root, id).is_some() {
             return Ok(());
         }
         remove_tree(&root.join(id).join("work"))?;
@@ -151,10 +156,11 @@ impl Workspaces {
     /// Whether the new files of a workspace take a large part of `room`.
     pub(crate) async fn has_filled(&self, id: &str, room: usage::Room) -> bool {
         let (root, id) = (self.0.root.path.clone(), id.to_owned());
+        let of_pod = self.0.root.pod.as_deref().map(Volume::folders).into_iter().flatten();
         let measure = move || {
             let private = root.join(&id);
             let others = [stable_paths::path_of(&root, &id), crate::job::temp_folder_of(&private)];
-            room.is_taken_by(others.into_iter().flatten().chain([private]).collect())
+            room.is_taken_by(others.into_iter().flatten().chain([private]).chain(of_pod).collect())
         };
         spawn_blocking(measure).await.unwrap_or(true)
     }
@@ -179,6 +185,18 @@ impl Workspaces {
         claim.space.measure();
         tokio::spawn(space::watch(Arc::downgrade(&claim), client.clone()));
         tokio::spawn(clean_up(Arc::downgrade(&claim), client));
+        Ok(Self(claim))
+    }
+
+    /// Offers the volume of a pod as the disk `id`. It ends with the pod, so nothing is cleaned up.
+    pub(crate) async fn in_pod(volume: Arc<Volume>, id: &str, client: Client) -> io::Result<Self> {
+        let (base, nodes) = (volume.workspaces(), client.nodes().to_vec());
+        let mut claim =
+            spawn_blocking(move || Claim::new(&base, None, nodes).map_err(about(&base))).await??;
+        (claim.root.disk.id, claim.root.pod) = (id.to_owned(), Some(volume));
+        claim.space.measure();
+        let claim = Arc::new(claim);
+        tokio::spawn(space::watch(Arc::downgrade(&claim), client));
         Ok(Self(claim))
     }
 
@@ -270,7 +288,7 @@ impl Claim {
                 (path.ok_or_else(full)?, crate::random_name())
             }
         };
-        let root = Root { path, disk: Disk { id, worker, nodes } };
+        let root = Root { path, disk: Disk { id, worker, nodes }, pod: None };
         // The worker must start on a full disk, because it frees that disk.
         root.write().or_else(|error| {
             if error.kind() == io::ErrorKind::StorageFull && root.path.is_dir() { Ok(()) } else { Err(error) }
@@ -304,7 +322,7 @@ fn free_roots(base: &Path) -> io::Result<(File, Vec<Root>)> {
         let path = base.join(name);
         Lock(File::open(&path).ok()?).0.try_lock().ok()?;
         let disk = serde_json::from_slice(&fs::read(path.join(DISK_FILE)).ok()?).ok()?;
-        Some(Root { path, disk })
+        Some(Root { path, disk, pod: None })
     };
     Ok((turn, folder_names(base).filter_map(read).collect()))
 }
@@ -339,7 +357,7 @@ impl Root {
         let stable = || stable_paths::path_of(&self.path, id);
         // The seal of a job says which path it needs.
         let is_new_job = order.sealed && order.create && !order.checkpoint;
-        let has_path = path_name.is_some() || is_new_job || stable().is_some();
+        let has_path = self.pod.is_none() && (path_name.is_some() || is_new_job || stable().is_some());
         let paths = has_path.then(|| StablePaths::lock(&self.path, stable().as_deref())).transpose()?;
         let lock = Lock(File::open(&folder)?);
         lock.0.try_lock_shared()?;
@@ -347,7 +365,8 @@ impl Root {
         if order.sealed {
             fs::write(folder.join(crate::checkpoint::SEALED_MARK), "")?;
         }
-        let mut path = folder.join("work");
+        let mut path =
+            self.pod.as_ref().map_or_else(|| Ok(folder.join("work")), |pod| pod.enter(id, &folder))?;
         if let Some(paths) = &paths {
             if let Some(name) = path_name.filter(|_| stable().is_none() && !path.exists()) {
                 paths.assign(id, name, ended)?;

@@ -14,6 +14,7 @@ pub mod jwt;
 pub mod locks;
 pub mod model_key;
 pub mod outside;
+pub mod pod;
 pub mod redaction;
 pub mod shown_status;
 pub mod sign_in;

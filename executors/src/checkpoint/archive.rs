@@ -12,7 +12,7 @@ use tempfile::NamedTempFile;
 
 use super::{IDENTITY, NOTES, StoredFolder, commit::STAMPS};
 use crate::checkout::git::entries;
-use crate::files::{Listing, folder_and_name, invalid, remove_tree, unpack_without};
+use crate::files::{Listing, empty_folder, folder_and_name, invalid, remove_tree, unpack_without};
 
 const FORMAT: &[u8] = b"orc folder 1";
 /// The private file with the stamp and the path of each entry of the stored base.
@@ -114,9 +114,7 @@ pub(super) fn unpack<R: Read>(
     for name in CARRIED.into_iter().rev().chain([BASE_LIST, NOTES, STAMPS]) {
         remove(&folder.private.join(name))?;
     }
-    for entry in fs::read_dir(&folder.root)?.collect::<io::Result<Vec<_>>>()? {
-        remove(&entry.path())?;
-    }
+    empty_folder(&folder.root)?;
     fill()?;
     let outdated: HashSet<&[u8]> = entries(&head.outdated).collect();
     unpack_without(base, open_root(folder)?, &|path| outdated.contains(path.as_os_str().as_bytes()))?;

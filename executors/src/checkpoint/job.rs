@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::StoredFolder;
 use super::archive::{check_size, open_root, read_number, remove};
 use super::caches::{self, CachedFiles, OmittedCache};
-use crate::files::{Listing, open_inside, unpack_without};
+use crate::files::{Listing, empty_folder, open_inside, unpack_without};
 use crate::job::{restore_temp_folder, temp_folder_of, temp_path_of};
 use crate::toolchains::{COPIES, SANDBOXED, changed_copies, installed};
 
@@ -176,10 +176,14 @@ impl StoredJob {
         remove(&folder.private.join(caches::NOTES))?;
         self.head.temp.iter().try_for_each(|path| restore_temp_folder(&folder.private, path))?;
         for area in &self.head.areas {
-            area.path(folder)
-                .filter(|_| !matches!(area, Area::Temp | Area::Tools | Area::ConfinedTools))
-                .iter()
-                .try_for_each(|path| remove(path))?;
+            match (area, area.path(folder)) {
+                (Area::Work | Area::Home, Some(path)) => remove(&path)?,
+                // The containers of a pod have already mounted these two.
+                (Area::ConfinedHome | Area::ConfinedTemp, Some(path)) if path.is_dir() => {
+                    empty_folder(&path)?
+                }
+                _ => {}
+            }
             let root = area.open(folder, true)?;
             self.put_back_caches(*area, folder, archives)?;
             let bytes = read_number(input)?;

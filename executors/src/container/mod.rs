@@ -26,6 +26,8 @@ use tokio::time::{Instant, sleep};
 
 use attempt::Attempt;
 pub use engine::{ContainerEngine, NoContainerEngine};
+pub(crate) use options::check_variables;
+pub(crate) use script::{memory_advice, variables, workdir};
 pub(crate) use shared::SharedServices;
 
 use crate::job::ConfinedFolders;
@@ -34,7 +36,7 @@ use crate::sandbox::Exit;
 
 /// The path at which a container sees its home.
 pub(crate) const HOME: &str = "/home/orc";
-const CONTAINER_FAILED: &str = "CONTAINER_FAILED";
+pub(crate) const CONTAINER_FAILED: &str = "CONTAINER_FAILED";
 pub(crate) const OUT_OF_MEMORY: &str = "OUT_OF_MEMORY";
 
 /// The containers that a script needs.

@@ -112,6 +112,11 @@ pub(super) fn mount(source: &Path, target: &Path) -> String {
     format!("--mount=type=bind,\"source={source}\",\"target={target}\"")
 }
 
+/// Refuses the variables that no engine could pass on.
+pub(crate) fn check_variables(variables: &BTreeMap<String, String>) -> Result<(), TaskError> {
+    Environment::new(variables.clone(), |_, _| false).map(drop)
+}
+
 /// The variables of a container. Their values may be secret, so they stay out of the client's arguments.
 #[derive(Default)]
 pub(super) struct Environment {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use orc_client::TaskError;
 use orc_client::wire::container::Container;
+use orc_client::{TaskCtx, TaskError};
 
 use super::attempt::{Attempt, NewContainer, QUOTE_BYTES};
 use super::init::{create_with_init, workdir_option};
@@ -41,7 +41,7 @@ pub(super) async fn create(
     // The worker logs the output. A copy in the engine's log would keep secrets unmasked.
     options.extend(["--log-driver=none".to_owned(), "--no-healthcheck".to_owned()]);
     options.extend(["--init=false".to_owned(), "--stop-signal=SIGTERM".to_owned()]);
-    let (mut env, mut init) = (variables(attempt, job.root, program), Vec::new());
+    let (mut env, mut init) = (variables(attempt.ctx, job.root, program), Vec::new());
     if let Some(sandbox) = &job.sandbox {
         init = enclose(sandbox, &mut options, &mut env);
     } else if let Some(network) = job.network {
@@ -115,7 +115,7 @@ fn enclose(
 }
 
 /// The working directory in the container. A path outside `root` names a folder of the image.
-fn workdir(root: &Path, dir: Option<&Path>) -> Result<PathBuf, TaskError> {
+pub(crate) fn workdir(root: &Path, dir: Option<&Path>) -> Result<PathBuf, TaskError> {
     let dir = dir.unwrap_or(root);
     let relative = dir.strip_prefix(root).unwrap_or(dir);
     let inside: PathBuf = Path::new(WORKSPACE).join(relative).components().collect();
@@ -127,12 +127,12 @@ fn workdir(root: &Path, dir: Option<&Path>) -> Result<PathBuf, TaskError> {
     Ok(inside)
 }
 
-fn variables(attempt: &Attempt<'_>, root: &Path, program: &Program) -> BTreeMap<String, String> {
+pub(crate) fn variables(ctx: &TaskCtx, root: &Path, program: &Program) -> BTreeMap<String, String> {
     let inside = |value: &OsString| if Path::new(value) == root { WORKSPACE.to_owned() } else { text(value) };
     let given = program.env.iter().map(|(name, value)| (text(name), inside(value)));
-    process::trace_variables(attempt.ctx, program)
+    process::trace_variables(ctx, program)
         .chain(given)
-        .chain(process::attempt_variables(attempt.ctx).map(|(name, value)| (name.to_owned(), value)))
+        .chain(process::attempt_variables(ctx).map(|(name, value)| (name.to_owned(), value)))
         .collect()
 }
 
@@ -191,7 +191,7 @@ pub(super) async fn failure(
     Some(TaskError::new(OUT_OF_MEMORY, format!("{what}. {}", memory_advice(container.memory))))
 }
 
-pub(super) fn memory_advice(limit: Option<u64>) -> String {
+pub(crate) fn memory_advice(limit: Option<u64>) -> String {
     match limit {
         Some(bytes) => format!("Its limit is {} MiB: raise `memory`, or use less", bytes >> 20),
         None => "It has no limit of its own: use a worker with more memory or fewer slots".to_owned(),

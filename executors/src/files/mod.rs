@@ -152,3 +152,11 @@ pub fn remove_tree(path: &Path) -> io::Result<()> {
     }
     fs::remove_dir_all(path)
 }
+
+/// Removes all entries of a folder, and keeps the folder itself.
+pub(crate) fn empty_folder(folder: &Path) -> io::Result<()> {
+    fs::read_dir(folder)?
+        .collect::<io::Result<Vec<_>>>()?
+        .iter()
+        .try_for_each(|entry| fs::remove_file(entry.path()).or_else(|_| remove_tree(&entry.path())))
+}

@@ -19,7 +19,12 @@ pub(crate) struct ConfinedFolders {
 impl ConfinedFolders {
     /// Returns `None` for a step without a workspace.
     pub(crate) fn of(dir: &AttemptDir) -> Option<Self> {
-        Some(Self { parent: dir.workspace.as_ref()?.private.join("confined") })
+        Some(Self::beside(&dir.workspace.as_ref()?.private))
+    }
+
+    /// `private` is the private folder of a workspace.
+    pub(crate) fn beside(private: &Path) -> Self {
+        Self { parent: private.join("confined") }
     }
 
     /// Adds the folders into which `pip` and `cargo` install. At the end, they replace no program of the worker.

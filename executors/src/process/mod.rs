@@ -10,6 +10,7 @@ mod lookup;
 mod order;
 mod readable;
 mod relayed;
+mod remote;
 mod streams;
 mod tail;
 mod tree;
@@ -39,6 +40,7 @@ pub(crate) use lines::OutputLog;
 pub(crate) use lines::dialogue_lines;
 pub(crate) use lookup::command_in;
 use order::Turn;
+pub(crate) use remote::{KILLED, RemoteEnd, relay_until_exit, supervise_remote};
 use streams::Exit;
 use tail::{Reader, Tail};
 use tree::Tree;
@@ -202,25 +204,21 @@ pub(crate) async fn supervise<D: Future<Output = Result<(), TaskError>>>(
     let mut child = spawn(&program, ctx, &marker)?;
     let mut tree = Tree::new(&child, &marker, program.is_sandbox);
     watchdog.watch(&marker, child.id()).await;
-    let (stdout, stderr) = streams::read(&mut child, &program, ctx);
+    let readers = streams::read(&mut child, &program, ctx);
     let mut stdin = child.stdin.take().expect("stdin is piped");
     let feed = async move {
         // Ignore write errors, because a program does not have to read its input.
         stdin.write_all(&program.input).await.ok();
         dialogue(stdin).await
     };
-    let too_long = async {
-        match program.timeout {
-            Some(timeout) => sleep(timeout).await,
-            None => std::future::pending().await,
+    let ended = ctx.alive_while(async {
+        tokio::select! {
+            status = child.wait() => Ok(status),
+            Err(error) = feed => Err(error),
+            error = stop_requested(ctx, program.timeout) => Err(error),
         }
-    };
-    let ended = ctx.alive_while(async { tokio::select! {
-        status = child.wait() => Ok(status),
-        Err(error) = feed => Err(error),
-        () = ctx.cancelled() => Err(TaskError::cancelled("the program was stopped")),
-        () = too_long => Err(TaskError::new(codes::TASK_TIMEOUT, "the program took too long and was stopped")),
-    } }).await;
+    });
+    let ended = ended.await;
     let (status, error) = match ended.or_else(|error| unless_exited(&mut child, error)) {
         Ok(status) => {
             tree.kill().await;
@@ -239,11 +237,7 @@ pub(crate) async fn supervise<D: Future<Output = Result<(), TaskError>>>(
                 tokio::join!(child.wait(), tree.wait_until_empty()).1
             };
             if ctx.alive_while(timeout(ctx.grace(), Box::pin(shutdown))).await.is_err() {
-                let line = format!(
-                    "Killed the program after {:?}: raise `cancelGrace` if it needs longer to stop",
-                    ctx.grace()
-                );
-                ctx.log_to(&LogStream::System, line);
+                log_kill(ctx);
             }
             tree.kill().await;
             match timeout(OUTPUT_GRACE, child.wait()).await {
@@ -254,17 +248,44 @@ pub(crate) async fn supervise<D: Future<Output = Result<(), TaskError>>>(
     };
     watchdog.watch(&marker, None).await;
     confirm_result().await;
-    let exit = if error.is_some() { Exit::Killed } else { Exit::of(status) };
-    // Keep sending heartbeats while the last log lines are flushed.
-    let output = async { tokio::join!(stdout.finish(OUTPUT_GRACE, exit), stderr.finish(OUTPUT_GRACE, exit)) };
-    let (stdout, stderr) = ctx.alive_while(output).await;
-    let has_readable_stdout = matches!(program.output_log, OutputLog::Lines);
-    let finished = Finished { status, stdout, stderr, has_readable_stdout };
-    ctx.alive_while(streams::report_hidden(&finished, &program.output_log, ctx)).await;
+    let finished = finish(readers, status, error.is_some(), &program.output_log, ctx).await;
     match error {
         None => Ok(finished),
         Some(error) => Err(Stopped { error, partial: Some(finished) }),
     }
+}
+
+/// Completes when a program must be stopped.
+async fn stop_requested(ctx: &TaskCtx, limit: Option<Duration>) -> TaskError {
+    tokio::select! {
+        () = ctx.cancelled() => TaskError::cancelled("the program was stopped"),
+        () = sleep(limit.unwrap_or_default()), if limit.is_some() => {
+            TaskError::new(codes::TASK_TIMEOUT, "the program took too long and was stopped")
+        }
+    }
+}
+
+fn log_kill(ctx: &TaskCtx) {
+    let line =
+        format!("Killed the program after {:?}: raise `cancelGrace` if it needs longer to stop", ctx.grace());
+    ctx.log_to(&LogStream::System, line);
+}
+
+/// Reads the rest of an ended program's output.
+async fn finish(
+    (stdout, stderr): (Reader, Reader),
+    status: ExitStatus,
+    was_stopped: bool,
+    log: &OutputLog,
+    ctx: &TaskCtx,
+) -> Finished {
+    let exit = if was_stopped { Exit::Killed } else { Exit::of(status) };
+    // Keep sending heartbeats while the last log lines are flushed.
+    let output = async { tokio::join!(stdout.finish(OUTPUT_GRACE, exit), stderr.finish(OUTPUT_GRACE, exit)) };
+    let (stdout, stderr) = ctx.alive_while(output).await;
+    let finished = Finished { status, stdout, stderr, has_readable_stdout: matches!(log, OutputLog::Lines) };
+    ctx.alive_while(streams::report_hidden(&finished, log, ctx)).await;
+    finished
 }
 
 /// A worker that was frozen may see its timer before the program's end.

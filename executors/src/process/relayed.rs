@@ -1,5 +1,5 @@
 //! Separates the two streams of a container. An engine would copy them separately, so a value could overtake the mask
-//! that the script has printed to the other stream. `container/init.c` therefore sends both through one, in frames.
+//! that the script has printed to the other stream. `launch.h` therefore sends both through one, in frames.
 
 use std::io;
 

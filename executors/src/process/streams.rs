@@ -57,6 +57,22 @@ pub(super) fn spawn_merged(mut command: Command) -> io::Result<Child> {
 
 /// Starts the readers of standard output and standard error.
 pub(super) fn read(child: &mut Child, program: &Program, ctx: &TaskCtx) -> (Reader, Reader) {
+    let (stdout, stderr) =
+        (child.stdout.take().expect("stdout is piped"), child.stderr.take().expect("stderr is piped"));
+    let turns = if program.masks.is_some() && !program.relays_streams {
+        Turn::pair([stdout.as_fd(), stderr.as_fd()])
+    } else {
+        [Turn::alone(), Turn::alone()]
+    };
+    read_from([Box::new(stdout), Box::new(stderr)], turns, program, ctx)
+}
+
+pub(super) fn read_from(
+    streams: [Stream; 2],
+    [first, second]: [Turn; 2],
+    program: &Program,
+    ctx: &TaskCtx,
+) -> (Reader, Reader) {
     // The client of a container engine inherits all variables too, but its output is that of the container.
     let inherits_all = !program.scrubbed && matches!(program.output_log, OutputLog::Nothing);
     let passed = env::vars_os().filter(|variable| inherits_all || program.env.contains(variable));
@@ -65,15 +81,7 @@ pub(super) fn read(child: &mut Child, program: &Program, ctx: &TaskCtx) -> (Read
     let is_protocol = matches!(program.output_log, OutputLog::Formatted(_) | OutputLog::Sent(_));
     let of_stdout = Redaction { keeps_json: is_protocol, ..of_stderr.clone() };
     let [of_stdout, of_stderr] = [of_stdout, of_stderr].map(|known| known.with_masks(program.masks.clone()));
-    let (stdout, stderr) =
-        (child.stdout.take().expect("stdout is piped"), child.stderr.take().expect("stderr is piped"));
     let masks = program.masks.as_ref();
-    let [first, second] = if masks.is_some() && !program.relays_streams {
-        Turn::pair([stdout.as_fd(), stderr.as_fd()])
-    } else {
-        [Turn::alone(), Turn::alone()]
-    };
-    let streams: [Stream; 2] = [Box::new(stdout), Box::new(stderr)];
     let [stdout, stderr] =
         if program.relays_streams { separate(streams, masks.cloned(), is_protocol) } else { streams };
     let stdout = Reader::start(

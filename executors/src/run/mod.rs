@@ -31,6 +31,21 @@ use crate::{RESULT_BYTES_MAX, Workdir, cut, output, summary, too_large};
 /// The path at which a container or a sandbox sees its workspace.
 pub(crate) const MOUNT: &str = "/workspace";
 
+pub(crate) const ABILITIES: [Ability; 10] = [
+    abilities::SETUP,
+    abilities::SCRIPT,
+    abilities::REPORTS,
+    abilities::STRICT_REPORTS,
+    abilities::MASKS,
+    abilities::CACHE,
+    abilities::CHECKOUT,
+    abilities::MERGE,
+    abilities::REVIEW,
+    abilities::SERVICES,
+];
+/// The files in an attempt's folder to which its script writes, besides those of exports.
+pub(crate) const RESULT_FILES: [&str; 3] = ["output", "vars", "summary"];
+
 /// How many bytes of stdout and of stderr are kept if the task's result would otherwise be too large.
 const SHORT_TAIL_BYTES: usize = 4 * 1024;
 /// How much of a script its log shows.
@@ -62,20 +77,7 @@ impl TaskHandler for Scripts {
     }
 
     fn worker_labels(&self) -> Vec<(String, String)> {
-        [
-            abilities::SETUP,
-            abilities::SCRIPT,
-            abilities::REPORTS,
-            abilities::STRICT_REPORTS,
-            abilities::MASKS,
-            abilities::CACHE,
-            abilities::CHECKOUT,
-            abilities::MERGE,
-            abilities::REVIEW,
-            abilities::SERVICES,
-        ]
-        .map(Ability::pair)
-        .into()
+        ABILITIES.map(Ability::pair).into()
     }
 }
 
@@ -141,8 +143,8 @@ struct Files {
 
 impl Files {
     fn write(folder: &Path, run: &Run, shell: &Shell) -> Result<Self, TaskError> {
-        let [input, output, vars, summary, work] =
-            ["input", "output", "vars", "summary", "work"].map(|name| folder.join(name));
+        let [input, work] = ["input", "work"].map(|name| folder.join(name));
+        let [output, vars, summary] = RESULT_FILES.map(|name| folder.join(name));
         let files = Self { script: folder.join(shell.file_name()), input, output, vars, summary, work };
         let given = serde_json::to_vec(&run.input).expect("JSON values serialize");
         fs::write(&files.script, shell.source(&run.script).as_bytes())

@@ -14,6 +14,7 @@ use super::ports::Port;
 use super::process::{Process, ProcessSetup, Surroundings};
 use crate::container::SharedServices;
 use crate::place::Place;
+use crate::pod::Pod;
 use crate::redaction::Redaction;
 use crate::sandbox::SandboxSetup;
 
@@ -42,6 +43,8 @@ pub(crate) struct GroupSetup {
 pub(super) struct Group {
     pub(super) links: Links,
     containers: Option<SharedServices>,
+    /// These services outlast the group.
+    in_pod: Option<(Pod, BTreeMap<String, Service>)>,
     processes: Vec<Process>,
 }
 
@@ -55,7 +58,13 @@ impl Group {
         let names = Vec::from_iter(setup.containers.keys().chain(setup.processes.keys()).map(String::as_str));
         place.ctx.log_to(&LogStream::System, format!("Starting the services: {}", names.join(", ")));
         let mut group = Self::default();
-        if !setup.containers.is_empty() {
+        if let Some(pod) = &place.setup.pod {
+            Box::pin(pod.await_services(place.ctx, &setup.containers)).await?;
+            let ports =
+                setup.containers.iter().filter_map(|(name, service)| Some((name.clone(), service.port?)));
+            (group.links.ports, group.in_pod) =
+                (ports.collect(), Some((pod.clone(), setup.containers.clone())));
+        } else if !setup.containers.is_empty() {
             let containers = Box::pin(SharedServices::start(place, &setup.containers)).await?;
             (group.links.network, group.links.ports) =
                 (Some(containers.network.clone()), containers.ports.clone());
@@ -101,15 +110,19 @@ impl Group {
 
     /// Explains why a service no longer runs.
     pub(super) async fn failure(&self, ctx: &TaskCtx) -> Option<TaskError> {
-        match self.processes.iter().find_map(Process::failure) {
-            Some(error) => Some(error),
-            None => Box::pin(self.containers.as_ref()?.failure(ctx)).await,
+        match (self.processes.iter().find_map(Process::failure), &self.in_pod) {
+            (Some(error), _) => Some(error),
+            (None, Some((pod, services))) => Box::pin(pod.service_failure(services)).await,
+            (None, None) => Box::pin(self.containers.as_ref()?.failure(ctx)).await,
         }
     }
 
     pub(super) async fn show_logs(&self, ctx: &TaskCtx) {
         if let Some(containers) = &self.containers {
             Box::pin(containers.show_logs(ctx)).await;
+        }
+        if let Some((pod, services)) = &self.in_pod {
+            Box::pin(pod.show_services(ctx, services)).await;
         }
         let redaction = Redaction::of_masks(ctx);
         for line in self.processes.iter().flat_map(Process::last_lines).collect::<Vec<_>>() {

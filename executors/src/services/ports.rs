@@ -50,7 +50,8 @@ impl Port {
             let advice = "remove its `port`, and let it listen on $PORT";
             TaskError::new(SERVICE_FAILED, format!("the port of the service {name} is in use: {advice}"))
         };
-        if place.setup.is_isolated() {
+        // The containers of a pod share their ports.
+        if place.setup.is_isolated() && place.setup.pod.is_none() {
             let (number, folder) = (numbers.pop().ok_or_else(busy)?, Folder::new()?);
             fs::set_permissions(folder.path(), Permissions::from_mode(0o700)).map_err(no_folder)?;
             return Ok(Self { number, claim: Claim::Sandbox(Box::new(folder)) });

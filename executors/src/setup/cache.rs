@@ -83,7 +83,12 @@ impl StepSetup {
         if !self.cache.is_empty()
             && let Some(container) = &mut self.container
         {
-            let pin = crate::container::pin(workdir.isolation.engine()?, container, ctx, folder);
+            let pin = async {
+                match &self.pod {
+                    Some(pod) => Box::pin(pod.image_hash(ctx, container)).await,
+                    None => crate::container::pin(workdir.isolation.engine()?, container, ctx, folder).await,
+                }
+            };
             self.image_hash = Some(super::unless_cancelled(ctx, pin).await??);
         }
         Ok(())

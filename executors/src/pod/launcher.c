@@ -1,0 +1,257 @@
+// Starts programs in a pod's container for the worker, which runs in another container. It needs nothing of the image.
+//
+// `serve SOCKET` is the first process of a script's container. It keeps one unused connection to the worker's socket,
+// and forks a session as soon as the worker uses it. On each connection:
+//
+//   launcher  a length; the time at which it started, in 16 bytes; the container's variables
+//   worker    a length; entries that begin with `a` (argument), `e` (variable), `d` (folder) or `m` (merge the streams)
+//   worker    any byte, which sends SIGTERM to all processes of the session. The end of its stream kills them
+//   session   frames, as `process/relayed.rs` describes; at last a length with the highest bit set, and the exit code
+//
+// Lengths have 32 bits, and each variable and entry ends with a zero byte. A session adopts the orphans of its program,
+// and sends the exit code only when no process is left. The kubelet sends SIGTERM to all containers at once, so the
+// launcher exits only after the worker, which is then draining, has closed its socket.
+//
+// `mark FOLDER [SECONDS PORT [CHECK...]]` is the hook after each start of a service's container, and records that start.
+// With SECONDS, it holds up the next containers until CHECK succeeds, or else until PORT is open.
+
+#include "../process/launch.h"
+
+#include <netinet/in.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <time.h>
+
+// `launcher.rs` keeps a request within these limits.
+enum { REQUEST_BYTES_MAX = 2 << 20, ENTRIES_MAX = 1 << 16 };
+enum { PROCESSES_MAX = 1 << 16, KILL_ROUNDS_MAX = 1000 };
+
+// All signals are blocked, so that a script's `pkill` ends no session.
+static const uint64_t ALL_SIGNALS = -1, NO_SIGNALS = 0;
+static const uint32_t LAST_FRAME = 1u << 31;
+
+static long program;
+static int status = -1;
+static bool is_terminated;
+
+static void pause_for(long milliseconds) {
+    struct timespec time = {0, milliseconds * 1000000};
+    CALL(ppoll, 0, 0, &time, 0);
+}
+
+static long number_in(const char *text) {
+    long number = 0;
+    while (*text >= '0' && *text <= '9') number = number * 10 + *text++ - '0';
+    return number;
+}
+
+static bool read_all(long source, void *bytes, long length) {
+    for (long count; length > 0; bytes = (char *)bytes + count, length -= count)
+        if ((count = CALL(read, source, bytes, length, 0)) <= 0) return false;
+    return true;
+}
+
+// Returns the socket, or a negative number.
+static long connect_to(const void *address, long length) {
+    long family = ((const struct sockaddr *)address)->sa_family;
+    long connection = CALL(socket, family, SOCK_STREAM | SOCK_CLOEXEC, 0, 0);
+    if (connection < 0 || CALL(connect, connection, address, length, 0) == 0) return connection;
+    CALL(close, connection, 0, 0, 0);
+    return -1;
+}
+
+// Consumes the signals and reaps. Returns whether a child is left.
+static bool reap(void) {
+    struct signalfd_siginfo received;
+    while (CALL(read, sources[2].fd, &received, sizeof received, 0) > 0) is_terminated |= received.ssi_signo == SIGTERM;
+    long ended;
+    for (int how; (ended = CALL(wait4, -1, &how, WNOHANG, 0)) > 0;)
+        if (ended == program) status = exit_code(how);
+    return ended != -ECHILD;
+}
+
+// Returns 0 for a process that has ended. Its `stat` reads `PID (NAME) STATE PARENT …`, and NAME may have any character.
+static long parent_of(long proc, const char *process) {
+    static char text[128];
+    long folder = CALL(openat, proc, process, O_RDONLY | O_CLOEXEC, 0);
+    long file = CALL(openat, folder, "stat", O_RDONLY | O_CLOEXEC, 0);
+    long at = CALL(read, file, text, sizeof text - 5, 0);
+    CALL(close, file, 0, 0, 0);
+    CALL(close, folder, 0, 0, 0);
+    while (--at > 0)
+        if (text[at] == ')') return number_in(text + at + 4);
+    return 0;
+}
+
+// Lists all processes before the first signal, so that the cleanup which a script begins on SIGTERM gets none.
+static void signal_descendants(int signal) {
+    static struct {
+        int id, parent;
+    } found[PROCESSES_MAX];
+    static _Alignas(8) char entries[4096];
+    long count = 1, known = 1, proc = CALL(openat, AT_FDCWD, "/proc", O_RDONLY | O_CLOEXEC, 0);
+    // An entry has its length at byte 16, and its name at byte 19.
+    for (long length; (length = CALL(getdents64, proc, entries, sizeof entries, 0)) > 0;)
+        for (char *entry = entries; entry < entries + length; entry += *(uint16_t *)(entry + 16))
+            if (count < PROCESSES_MAX && (found[count].id = number_in(entry + 19)))
+                found[count++].parent = parent_of(proc, entry + 19);
+    CALL(close, proc, 0, 0, 0);
+    // The descendants move to the front, each after its parent.
+    found[0].id = CALL(getpid, 0, 0, 0, 0);
+    for (long next = 0; next < known; next++)
+        for (long at = known; at < count; at++)
+            if (found[at].parent == found[next].id) {
+                int child = found[at].id;
+                found[at] = found[known];
+                found[known++].id = child;
+            }
+    for (long at = 1; at < known; at++) CALL(kill, found[at].id, signal, 0, 0);
+}
+
+// A process may fork before it is killed, and one of another user cannot be killed at all.
+static void kill_descendants(void) {
+    for (int round = 0; round < KILL_ROUNDS_MAX && reap(); round++) {
+        // This reaches a process that forks faster than /proc is read.
+        if (round == 0) CALL(kill, -program, SIGKILL, 0, 0);
+        signal_descendants(SIGKILL);
+        pause_for(5);
+    }
+}
+
+static void lose_relay(void) {
+    kill_descendants();
+    CALL(exit, 125, 0, 0, 0);
+}
+
+static void become_program(char **argv, char **env, const char *folder) {
+    CALL(rt_sigprocmask, SIG_SETMASK, &NO_SIGNALS, 0, sizeof NO_SIGNALS);
+    if (CALL(chdir, folder, 0, 0, 0) == 0) execute_or_exit(argv, env);
+    print("the script cannot enter its `workdir`: check that the image has this folder\n");
+    CALL(exit, 125, 0, 0, 0);
+}
+
+// Returns in a new process group that `kill_descendants` can empty, and in its parent. Only there is `program` set.
+static void fork_program(void) {
+    CALL(prctl, PR_SET_CHILD_SUBREAPER, 1, 0, 0);
+    program = checked(CALL(clone, SIGCHLD, 0, 0, 0));
+    CALL(setpgid, program, 0, 0, 0);
+}
+
+static void start_request(long worker, uint32_t length) {
+    static char request[REQUEST_BYTES_MAX + 1], *argv[ENTRIES_MAX + 2], *env[ENTRIES_MAX + 1];
+    if (length > REQUEST_BYTES_MAX || !read_all(worker, request, length)) CALL(exit, 125, 0, 0, 0);
+    open_pipes(worker);
+    const char *folder = "/";
+    long argument_count = 0, variable_count = 0;
+    for (char *entry = request; entry < request + length; entry += length_of(entry) + 1) {
+        if (*entry == 'a' && argument_count < ENTRIES_MAX) argv[++argument_count] = entry + 1;
+        if (*entry == 'e' && variable_count < ENTRIES_MAX) env[variable_count++] = entry + 1;
+        if (*entry == 'd') folder = entry + 1;
+        if (*entry == 'm') CALL(dup3, STDOUT_FILENO, STDERR_FILENO, 0, 0);
+    }
+    fork_program();
+    if (!program) become_program(argv + 1, env, folder);
+}
+
+static void run_session(long worker, uint32_t length) {
+    start_request(worker, length);
+    bool is_stopping = false;
+    for (;;) {
+        bool has_children = reap();
+        if (status >= 0 && !(is_stopping && has_children)) break;
+        struct timespec now = {0, 0};
+        if (CALL(ppoll, sources + 3, 1, &now, 0) > 0) {
+            char order;
+            if (!read_all(worker, &order, 1)) break;
+            is_stopping = true;
+            signal_descendants(SIGTERM);
+        }
+        if (!send_frame()) CALL(ppoll, sources, 4, 0, 0);
+    }
+    kill_descendants();
+    send_last_frames();
+    uint32_t last = LAST_FRAME | (status < 0 ? 128 + SIGKILL : status);
+    write_all(worker, &last, sizeof last);
+    CALL(exit, 0, 0, 0, 0);
+}
+
+static void greet(long worker, const struct timespec *started_at, char **env) {
+    int64_t start[2] = {started_at->tv_sec, started_at->tv_nsec};
+    uint32_t length = sizeof start;
+    for (char **variable = env; *variable; variable++) length += length_of(*variable) + 1;
+    write_all(worker, &length, sizeof length);
+    write_all(worker, start, sizeof start);
+    for (; *env; env++) write_all(worker, *env, length_of(*env) + 1);
+}
+
+static void serve(const char *path, char **env) {
+    static struct sockaddr_un address = {.sun_family = AF_UNIX};
+    for (unsigned at = 0; path[at] && at < sizeof address.sun_path - 1; at++) address.sun_path[at] = path[at];
+    struct timespec started_at;
+    CALL(clock_gettime, CLOCK_MONOTONIC, &started_at, 0, 0);
+    for (;;) {
+        reap();
+        long worker = connect_to(&address, sizeof address);
+        if (worker < 0) {
+            if (is_terminated) return;
+            pause_for(25);
+            continue;
+        }
+        greet(worker, &started_at, env);
+        sources[3].fd = worker;
+        for (sources[3].revents = 0; !sources[3].revents; reap()) CALL(ppoll, sources + 2, 2, 0, 0);
+        uint32_t length;
+        if (read_all(worker, &length, sizeof length) && CALL(clone, SIGCHLD, 0, 0, 0) == 0) run_session(worker, length);
+        CALL(close, worker, 0, 0, 0);
+    }
+}
+
+static bool is_ready(long port, char **check, char **env) {
+    if (*check) {
+        int how = 0;
+        long child = checked(CALL(clone, SIGCHLD, 0, 0, 0));
+        if (!child) become_program(check, env, ".");
+        return CALL(wait4, child, &how, 0, 0) == child && how == 0;
+    }
+    static struct sockaddr_in address = {.sin_family = AF_INET};
+    unsigned char *number = (unsigned char *)&address.sin_port, *host = (unsigned char *)&address.sin_addr;
+    number[0] = port >> 8, number[1] = port, host[0] = 127, host[3] = 1;
+    return !port || connect_to(&address, sizeof address) >= 0;
+}
+
+static void append(long folder, const char *name, const char *text) {
+    write_all(CALL(openat, folder, name, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644), text, length_of(text));
+}
+
+// It always succeeds, because the kubelet would kill the service otherwise.
+static void mark(char **argv, char **env) {
+    long folder = CALL(openat, AT_FDCWD, argv[0], O_RDONLY | O_CLOEXEC, 0);
+    CALL(unlinkat, folder, "code", 0, 0);
+    CALL(unlinkat, folder, "output", 0, 0);
+    // The worker would wait for a probe that cannot begin.
+    if (CALL(faccessat, AT_FDCWD, "/bin/sh", X_OK, 0) < 0) {
+        append(folder, "code", "127");
+        append(folder, "output", "the image has no /bin/sh");
+    }
+    append(folder, "starts", "\n");
+    if (!argv[1]) return;
+    fork_program();
+    if (!program) {
+        while (!is_ready(number_in(argv[2]), argv + 3, env)) pause_for(200);
+        return;
+    }
+    // The system call subtracts the time that it has waited.
+    struct timespec left = {number_in(argv[1]), 0};
+    while (status < 0 && CALL(ppoll, sources + 2, 1, &left, 0) > 0) reap();
+    kill_descendants();
+}
+
+int main(int argc, char **argv) {
+    if (argc < 3) return CALL(exit, 2, 0, 0, 0);
+    CALL(rt_sigprocmask, SIG_BLOCK, &ALL_SIGNALS, 0, sizeof ALL_SIGNALS);
+    sources[2].fd = checked(CALL(signalfd4, -1, &ALL_SIGNALS, sizeof ALL_SIGNALS, SFD_CLOEXEC | SFD_NONBLOCK));
+    if (argv[1][0] == 's') serve(argv[2], argv + argc + 1);
+    else mark(argv + 2, argv + argc + 1);
+    return CALL(exit, 0, 0, 0, 0);
+}

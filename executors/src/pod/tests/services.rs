@@ -1,0 +1,105 @@
+//! Waits for services whose hooks and probes really run.
+
+use orc_client::wire::container::Service;
+use tokio::net::TcpListener;
+
+use super::kubelet::SERVICE;
+use super::*;
+
+async fn awaited(kubelet: &Kubelet, ctx: &TaskCtx) -> Result<(), TaskError> {
+    let services = [("db".to_owned(), kubelet.pod.0.plan.services["db"].service.clone())].into();
+    within(kubelet.pod.await_services(ctx, &services)).await
+}
+
+async fn error_of(kubelet: &Kubelet) -> String {
+    let error = awaited(kubelet, &context().0).await.unwrap_err();
+    format!("{} {}", error.code, error.message)
+}
+
+#[tokio::test]
+async fn a_service_is_ready_by_its_probe_however_late_that_begins() {
+    let kubelet = Kubelet::new(json!({ "image": "db", "ready": "check", "readyTimeout": 100 })).await;
+    let (ctx, _stop) = context();
+    kubelet.start_service().await;
+    let late_probe = async {
+        logged(&ctx, "Waiting for the service db").await;
+        assert!(!kubelet.probe("echo 'not $(yet)'; false; true").await);
+    };
+    let (waited, ()) = tokio::join!(awaited(&kubelet, &ctx), late_probe);
+    assert_eq!(waited.unwrap_err().code, "SERVICE_FAILED");
+    assert!(error_of(&kubelet).await.contains("`ready` ended with exit code 1: not $(yet)"));
+    assert!(kubelet.probe("true").await);
+    awaited(&kubelet, &ctx).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_ready_without_a_shell_fails_although_no_probe_begins() {
+    let kubelet = Kubelet::new(json!({ "image": "db", "ready": "check", "readyTimeout": 100 })).await;
+    assert!(
+        kubelet
+            .in_service(&["--tmpfs", "/bin", "/run/orc/bin/launcher", "mark", layout::MARKS.target], "")
+            .await
+    );
+    assert!(error_of(&kubelet).await.contains("exit code 127: the image has no /bin/sh"));
+}
+
+#[tokio::test]
+async fn without_ready_the_port_is_awaited_and_without_a_port_only_the_start() {
+    let (socket, (ctx, _stop)) = (tokio::net::TcpSocket::new_v4().unwrap(), context());
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let port = socket.local_addr().unwrap().port();
+    let kubelet = Kubelet::new(json!({ "image": "db", "port": port, "readyTimeout": 100 })).await;
+    kubelet.start_service().await;
+    assert!(error_of(&kubelet).await.contains("does not listen on its port"));
+    let _listener = socket.listen(1).unwrap();
+    awaited(&kubelet, &ctx).await.unwrap();
+
+    let kubelet = Kubelet::new(json!({ "image": "db" })).await;
+    kubelet.report(SERVICE, "unavailable", 0);
+    assert!(error_of(&kubelet).await.starts_with("IMAGE_UNAVAILABLE"));
+    kubelet.start_service().await;
+    awaited(&kubelet, &ctx).await.unwrap();
+    logged(&ctx, "neither `ready` nor `port`").await;
+}
+
+#[tokio::test]
+async fn each_end_of_a_service_fails_one_step_and_the_next_waits_for_its_return() {
+    let kubelet = Kubelet::new(json!({ "image": "db", "ready": "check", "readyTimeout": 100 })).await;
+    kubelet.report(SERVICE, "outOfMemory", 1);
+    kubelet.start_service().await;
+    kubelet.probe("true").await;
+    assert!(error_of(&kubelet).await.starts_with("OUT_OF_MEMORY"));
+    assert!(error_of(&kubelet).await.contains("its container does not run"));
+    kubelet.start_service().await;
+    assert!(error_of(&kubelet).await.contains("its first check has not ended"));
+    kubelet.probe("true").await;
+    awaited(&kubelet, &context().0).await.unwrap();
+    kubelet.start_service().await;
+    assert_eq!(error_of(&kubelet).await, "SERVICE_FAILED the service db has ended, and no report says why");
+}
+
+#[tokio::test]
+async fn the_hook_of_a_needed_service_waits_until_it_is_ready_or_its_time_is_over() {
+    let (kubelet, listener) =
+        (Kubelet::new(json!({ "image": "db" })).await, TcpListener::bind("127.0.0.1:0").await);
+    let (check, listener) = (layout::ready_command(layout::MARKS.target), listener.unwrap());
+    let hook = |seconds, port| vec!["/run/orc/bin/launcher", "mark", layout::MARKS.target, seconds, port];
+    let with_check = |seconds| [hook(seconds, "0"), check.iter().map(String::as_str).collect()].concat();
+    let second_time = "cd /run/orc/marks; [ -e tried ] || { touch tried; false; }";
+    assert!(kubelet.in_service(&with_check("600"), second_time).await);
+    assert_eq!(std::fs::read(kubelet.path(layout::MARKS, "service-1/code")).unwrap(), b"0\n");
+    assert!(kubelet.in_service(&with_check("1"), "sleep 600").await);
+    let port = listener.local_addr().unwrap().port().to_string();
+    assert!(kubelet.in_service(&hook("600", &port), "").await);
+    within(listener.accept()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_service_that_the_pod_lacks_is_named_with_the_cause() {
+    let kubelet = Kubelet::new(json!({ "image": "db" })).await;
+    for (name, cause) in [("late", "it reads steps.build"), ("db", "another service has its name")] {
+        let services = [(name.to_owned(), Service::default())].into();
+        let error = kubelet.pod.await_services(&context().0, &services).await.unwrap_err();
+        assert!(error.code == NOT_IN_POD && error.message.contains(cause), "{error:?}");
+    }
+}

@@ -1,0 +1,72 @@
+//! Shares the job's folders with a container whose user is not the worker's.
+
+use std::collections::BTreeMap;
+use std::process::Stdio;
+use std::time::Duration;
+
+use orc_client::TaskCtx;
+use orc_client::wire::LogStream;
+use orc_internal::pod::{HOME, TEMP, WORKSPACE};
+use rustix::process::{getegid, geteuid};
+use tokio::time::timeout;
+
+use super::Volume;
+use super::launcher::{Launcher, Request};
+use crate::process::{Folder, relay_until_exit};
+
+const GIT_CONFIG: &str = "gitconfig";
+/// The container may have to start again first.
+const RETURN_WITHIN: Duration = Duration::from_secs(300);
+
+/// The user of a container, if that is not the worker's.
+#[derive(Clone, Copy)]
+pub(super) struct OtherUser {
+    is_root: bool,
+}
+
+impl OtherUser {
+    pub(super) fn of(uid: u32) -> Option<Self> {
+        (uid != geteuid().as_raw()).then_some(Self { is_root: uid == 0 })
+    }
+
+    /// Lets the user write to the folders, and git trust them.
+    pub(super) async fn lend(
+        self,
+        volume: &Volume,
+        attempt: &Folder,
+        env: &mut BTreeMap<String, String>,
+    ) -> std::io::Result<()> {
+        let config = attempt.path().join(GIT_CONFIG);
+        std::fs::write(&config, "[include]\n\tpath = /etc/gitconfig\n[safe]\n\tdirectory = *\n")?;
+        env.entry("GIT_CONFIG_SYSTEM".to_owned()).or_insert_with(|| config.display().to_string());
+        if !self.is_root {
+            // The exit status is ignored, because the files of other users already have these modes.
+            let mut chmod = tokio::process::Command::new("chmod");
+            chmod.args(["-fR", "g+rwX", "--"]).args(volume.folders()).stdin(Stdio::null());
+            chmod.kill_on_drop(true).status().await?;
+        }
+        Ok(())
+    }
+
+    /// Lets the worker and later steps read and change the user's files. `attempt` is the folder of its results.
+    pub(super) async fn take_back(self, ctx: &TaskCtx, launcher: &Launcher, attempt: &str) {
+        let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
+        // Another user can change only its own files, so errors are expected.
+        let script = match self.is_root {
+            true => format!("chown -hR {uid}:{gid} \"$@\""),
+            false => format!("chgrp -hR {gid} \"$@\"; chmod -R g+rwX \"$@\""),
+        };
+        let argv = ["/bin/sh", "-c", &script, "sh", WORKSPACE.target, HOME.target, TEMP.target, attempt];
+        let run = async {
+            let connection = launcher.accept().await;
+            let (argv, env) = (argv.map(str::to_owned).into(), connection.env.clone());
+            let session = connection.start(&Request { argv, env, ..Request::default() }).await.ok()?;
+            relay_until_exit(session, tokio::io::sink()).await
+        };
+        if !matches!(timeout(RETURN_WITHIN, run).await, Ok(Some(0 | 1))) {
+            let warning = "Warning: the files of this step's `user` may be closed to later steps. The image needs \
+                           /bin/sh, chown, chgrp and chmod";
+            ctx.log_to(&LogStream::System, warning);
+        }
+    }
+}

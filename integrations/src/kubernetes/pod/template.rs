@@ -1,0 +1,110 @@
+//! Reads the operator's template for the pods of a pool.
+
+use serde_json::{Value, json};
+
+use super::WORKER_CONTAINER;
+
+/// The template's container of this name is merged into the container of each script and service.
+const STEP_CONTAINER: &str = "step";
+const GRACE_SECONDS: u64 = 30;
+const GRACE_SECONDS_MAX: u64 = 7 * 86_400;
+/// The settings that a template must not switch on, each with the reason.
+const REFUSED: [(&str, &str); 3] = [
+    ("shareProcessNamespace", "a script could read the worker's token"),
+    ("hostPID", "a script could read the tokens of workers"),
+    ("hostNetwork", "a script would reach the services of other jobs"),
+];
+/// The fields of `worker` and `step` that the bridge needs for itself.
+const RESERVED: [&str; 6] = ["command", "args", "lifecycle", "startupProbe", "workingDir", "restartPolicy"];
+
+pub(super) struct Template {
+    /// The template without the two containers below.
+    pub(super) pod: Value,
+    pub(super) worker: Value,
+    pub(super) step: Value,
+    pub(super) grace_seconds: u64,
+}
+
+impl Template {
+    pub(super) fn read(given: &Value) -> Result<Self, String> {
+        Self::parse(given).map_err(|why| format!("the pool's template {why}"))
+    }
+
+    fn parse(given: &Value) -> Result<Self, String> {
+        let is_part = |(name, part): (&String, &Value)| {
+            ["metadata", "spec"].contains(&name.as_str()) && (part.is_object() || part.is_null())
+        };
+        if !given.is_null() && !given.as_object().is_some_and(|parts| parts.iter().all(is_part)) {
+            return Err("must be an object with the objects `metadata` and `spec`".to_owned());
+        }
+        let part = |name| Some(given[name].clone()).filter(Value::is_object).unwrap_or_else(|| json!({}));
+        let (metadata, mut spec) = (part("metadata"), part("spec"));
+        if let Some((name, why)) = REFUSED.iter().find(|(name, _)| spec[name] == true) {
+            return Err(format!("sets `{name}`, so {why}: remove it"));
+        }
+        if spec.get("restartPolicy").is_some_and(|policy| policy != "OnFailure") {
+            return Err("sets `restartPolicy`, but the pods need `OnFailure`: remove it".to_owned());
+        }
+        let grace_seconds =
+            spec.get("terminationGracePeriodSeconds").map_or(Some(GRACE_SECONDS), Value::as_u64);
+        let grace_seconds = grace_seconds
+            .filter(|seconds| (1..=GRACE_SECONDS_MAX).contains(seconds))
+            .ok_or(format!("needs a `terminationGracePeriodSeconds` from 1 to {GRACE_SECONDS_MAX}"))?;
+        // These lists are extended, so null cannot mean their removal.
+        for list in ["containers", "initContainers", "volumes", "hostAliases"] {
+            match &spec[list] {
+                Value::Null => spec[list] = json!([]),
+                Value::Array(items) if items.iter().all(Value::is_object) => {}
+                _ => return Err(format!("needs a list of objects in `{list}`")),
+            }
+        }
+        let (worker, step) = (take(&mut spec, WORKER_CONTAINER)?, take(&mut spec, STEP_CONTAINER)?);
+        if step.get("image").is_some() {
+            return Err("sets the `image` of `step`: use --default-image".to_owned());
+        }
+        Ok(Self { pod: json!({ "metadata": metadata, "spec": spec }), worker, step, grace_seconds })
+    }
+
+    /// Keeps the operator's credentials from the code of a fork.
+    pub(super) fn confine(&mut self) {
+        self.pod["spec"]["automountServiceAccountToken"] = false.into();
+        let context = json!({ "allowPrivilegeEscalation": false, "privileged": false });
+        merge(&mut self.step, &json!({ "env": null, "envFrom": null, "securityContext": context }));
+    }
+
+    pub(super) fn has_volume(&self, name: &Value) -> bool {
+        self.pod["spec"]["volumes"].as_array().into_iter().flatten().any(|volume| volume["name"] == *name)
+    }
+}
+
+/// Removes the container of this name from the template.
+fn take(spec: &mut Value, name: &str) -> Result<Value, String> {
+    let containers = spec["containers"].as_array_mut().expect("the list was checked");
+    let Some(index) = containers.iter().position(|container| container["name"] == name) else {
+        return Ok(json!({}));
+    };
+    let mut container = containers.remove(index);
+    if let Some(field) = RESERVED.iter().find(|field| container.get(field).is_some()) {
+        return Err(format!("sets `{field}` of the container `{name}`, which the bridge needs: remove it"));
+    }
+    let fields = container.as_object_mut().expect("the list was checked");
+    fields.retain(|field, value| !(value.is_null() && ["env", "volumeMounts"].contains(&field.as_str())));
+    Ok(container)
+}
+
+/// Merges objects field by field, and appends to lists. Null removes a field.
+pub(super) fn merge(base: &mut Value, changes: &Value) {
+    match (base, changes) {
+        (Value::Object(fields), Value::Object(changes)) => {
+            for (name, change) in changes {
+                if change.is_null() {
+                    fields.remove(name);
+                } else {
+                    merge(fields.entry(name).or_insert(Value::Null), change);
+                }
+            }
+        }
+        (Value::Array(items), Value::Array(more)) => items.extend_from_slice(more),
+        (base, change) => *base = change.clone(),
+    }
+}

@@ -1,0 +1,195 @@
+//! Compares the pods of jobs with what Kubernetes and the worker need.
+
+use super::*;
+
+fn settings(template: Value) -> PodSettings {
+    PodSettings {
+        image: "orc:1".to_owned(),
+        default_image: "debian:13".to_owned(),
+        template,
+        addresses: "https://orc:7420".to_owned(),
+        labels: vec![abilities::GPU.pair()],
+        env: vec![("PROXY".to_owned(), "hidden-proxy".to_owned())],
+        ..PodSettings::default()
+    }
+}
+
+fn built(mut job: Value, template: Value) -> Result<Parts, String> {
+    job["taskId"] = "task_1".into();
+    build("claim-1", &serde_json::from_value(job).unwrap(), &settings(template))
+}
+
+fn spec(job: Value, template: Value) -> Value {
+    built(job, template).unwrap().pod["spec"].take()
+}
+
+fn each<'a>(list: &'a Value, field: &str) -> Vec<&'a Value> {
+    list.as_array().unwrap().iter().map(|item| &item[field]).collect()
+}
+
+#[test]
+fn each_distinct_setting_gets_one_container_with_its_resources() {
+    let containers = json!([
+        { "image": "node", "memory": 1024, "cpus": 0.5, "pull": true, "gpus": "2" },
+        { "image": "node" }, { "image": "node" }, { "image": "debian:13" },
+    ]);
+    let defaults = json!({ "requests": { "cpu": "2", "memory": "1Gi" } });
+    let template = json!({ "spec": { "containers": [{ "name": "step", "resources": defaults }] } });
+    let spec = spec(json!({ "containers": containers, "hasPlainScript": true }), template);
+    assert_eq!(each(&spec["containers"], "image"), ["orc:1", "node", "node", "debian:13"]);
+    assert_eq!(each(&spec["containers"], "imagePullPolicy")[1..3], ["Always", "IfNotPresent"]);
+    let own = json!({
+        "requests": { "cpu": "500m", "memory": "1024" },
+        "limits": { "cpu": "500m", "memory": "1024", "nvidia.com/gpu": "2" },
+    });
+    assert_eq!(each(&spec["containers"], "resources")[1..3], [&own, &defaults]);
+}
+
+#[test]
+fn only_the_worker_gets_the_token_and_the_whole_volume() {
+    let db = json!({ "image": "db", "env": { "PASSWORD": "hidden-password" }, "ready": "ping hidden-ready" });
+    let job = json!({ "credential": "hidden-token", "hasPlainScript": true, "services": { "db": db } });
+    let Parts { pod, secret } = built(job, Value::Null).unwrap();
+    assert!(!pod.to_string().contains("hidden"), "{pod}");
+    let secrets_of = |index: usize| {
+        let env = pod["spec"]["containers"][index]["env"].as_array().into_iter().flatten();
+        let keys = env.filter_map(|variable| variable["valueFrom"]["secretKeyRef"]["key"].as_str());
+        Vec::from_iter(keys.map(|key| secret[key].as_str()))
+    };
+    assert!(secrets_of(0).contains(&"hidden-token"));
+    assert_eq!((secrets_of(1), secrets_of(2)), (vec![], vec!["hidden-password", "ping hidden-ready"]));
+    for mounts in &each(&pod["spec"]["containers"], "volumeMounts")[1..] {
+        for mount in mounts.as_array().unwrap().iter().filter(|mount| mount["name"] == JOB_VOLUME) {
+            let source = mount["subPath"].as_str().unwrap();
+            assert_eq!(mount["readOnly"], source == "bin" || source.starts_with("sockets/"), "{mount}");
+        }
+    }
+    assert_eq!(pod["spec"]["automountServiceAccountToken"], false);
+}
+
+#[test]
+fn a_service_keeps_its_text_and_the_entry_point_of_its_image() {
+    for (service, command, args) in [
+        (json!({}), Value::Null, json!([])),
+        (json!({ "command": ["$(HOME)", "$$", 1] }), Value::Null, json!(["$$(HOME)", "$$$$", "1"])),
+        (json!({ "entrypoint": ["$(A)"], "command": ["b"] }), json!(["$$(A)"]), json!(["b"])),
+        (json!({ "entrypoint": [], "command": ["b"] }), json!(["b"]), Value::Null),
+    ] {
+        let mut job = json!({ "services": { "db": service } });
+        job["services"]["db"]["image"] = "db".into();
+        let container = &spec(job, Value::Null)["containers"][1];
+        assert_eq!((&container["command"], &container["args"]), (&command, &args));
+    }
+}
+
+#[test]
+fn a_needed_service_starts_first_and_holds_up_the_others_for_a_limited_time() {
+    let services = json!({
+        "App": { "image": "app", "needs": ["z_db", "omitted"] },
+        "z_db": { "image": "db", "port": 5432, "readyTimeout": 9000 },
+    });
+    let template = json!({ "spec": { "terminationGracePeriodSeconds": 120 } });
+    let spec = spec(json!({ "services": services, "hasPlainScript": true }), template);
+    assert_eq!(each(&spec["containers"], "image"), ["orc:1", "debian:13", "db", "app"]);
+    let [db, app] = [2, 3].map(|index| &spec["containers"][index]["lifecycle"]);
+    assert_eq!(
+        db["postStart"]["exec"]["command"],
+        json!([launcher(), "mark", "/run/orc/marks", "9", "5432"])
+    );
+    assert_eq!(app["postStart"]["exec"]["command"], json!([launcher(), "mark", "/run/orc/marks"]));
+    assert_eq!(spec["hostAliases"], json!([{ "ip": "127.0.0.1", "hostnames": ["app"] }]));
+    assert_eq!(app["preStop"]["sleep"]["seconds"], 120);
+    assert_eq!(spec["containers"][0]["args"][2], "--drain-timeout=100000ms");
+}
+
+#[test]
+fn a_user_is_a_number_or_root() {
+    let context = |user: Value| {
+        spec(json!({ "containers": [{ "image": "a", "user": user }] }), Value::Null)["containers"][1]
+            ["securityContext"]
+            .take()
+    };
+    let (plain, with_group, root) = (context(json!(1000)), context(json!("7:8")), context(json!("root")));
+    assert_eq!((&plain["runAsUser"], &plain["capabilities"]), (&json!(1000), &json!({ "drop": ["ALL"] })));
+    assert_eq!([&with_group["runAsUser"], &with_group["runAsGroup"]], [7, 8]);
+    assert_eq!((&root["runAsUser"], &root["runAsNonRoot"]), (&json!(0), &json!(false)));
+}
+
+#[test]
+fn a_job_that_fits_no_pod_is_refused_with_the_reason() {
+    let service = |fields: Value| {
+        let mut service = json!({ "image": "a" });
+        merge(&mut service, &fields);
+        service
+    };
+    let on_port = service(json!({ "port": 80 }));
+    for (job, expected) in [
+        (json!({ "services": { "a": on_port, "b": on_port } }), "a and b both have the port 80"),
+        (json!({ "services": { "a": service(json!({ "needs": ["a"] })) } }), "cycle"),
+        (json!({ "services": { "a": service(json!({ "entrypoint": [] })) } }), "add a `command`"),
+        (json!({ "services": { "a": service(json!({ "env": { "A=": 1 } })) } }), "cannot name a variable"),
+        (json!({ "services": { "a": service(json!({ "env": { "A": "\0" } })) } }), "zero byte"),
+        (json!({ "services": { "a": service(json!({ "ready": "x".repeat(1 << 17) })) } }), "120 KiB"),
+        (json!({ "containers": [{ "image": "a", "user": "node" }] }), "not `node`"),
+        (json!({ "containers": [{ "image": "a", "user": "1:-1" }] }), "not `1:-1`"),
+        (json!({ "containers": [{ "image": "a", "gpus": "all" }] }), "not `all`"),
+        (json!({ "containers": [{ "image": "a", "gpus": "1" }], "isConfined": true }), "closed to forks"),
+        (json!({ "containers": [{ "image": "" }] }), "not the name of an image"),
+    ] {
+        let error = built(job, Value::Null).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn a_template_adds_to_the_pod_and_can_remove_a_default() {
+    let template = json!({ "metadata": { "labels": { "team": "a" } }, "spec": {
+        "securityContext": { "seccompProfile": null, "runAsUser": 5 },
+        "volumes": [{ "name": JOB_VOLUME, "emptyDir": { "sizeLimit": "9Gi" } }],
+        "initContainers": null,
+        "containers": [{ "name": "worker", "resources": { "limits": { "cpu": "1" } } }, { "name": "proxy" }],
+    } });
+    let pod = built(json!({}), template).unwrap().pod;
+    let spec = &pod["spec"];
+    assert_eq!(pod["metadata"]["labels"]["team"], "a");
+    assert_eq!(each(&spec["containers"], "name"), ["worker", "proxy"]);
+    assert_eq!(each(&spec["volumes"], "name"), [SHARED_MEMORY_VOLUME, JOB_VOLUME]);
+    assert_eq!(spec["initContainers"][0]["resources"], json!({ "limits": { "cpu": "1" } }));
+    let context = json!({ "runAsNonRoot": true, "runAsUser": 5, "runAsGroup": USER, "fsGroup": USER });
+    assert_eq!(spec["securityContext"], context);
+}
+
+#[test]
+fn a_fork_gets_no_variable_or_token_of_the_template() {
+    let step = json!({ "name": "step", "env": [{ "name": "KEY" }], "envFrom": [{}] });
+    let template = json!({ "spec": { "automountServiceAccountToken": true, "containers": [step] } });
+    for is_confined in [false, true] {
+        let spec = spec(json!({ "hasPlainScript": true, "isConfined": is_confined }), template.clone());
+        let script = &spec["containers"][1];
+        let given = [
+            script["env"].is_array(),
+            script["envFrom"].is_array(),
+            spec["automountServiceAccountToken"] == true,
+        ];
+        assert_eq!(given, [!is_confined; 3]);
+    }
+}
+
+#[test]
+fn a_template_that_would_break_the_pod_is_refused() {
+    for (spec, expected) in [
+        (json!({ "shareProcessNamespace": true }), "worker's token"),
+        (json!({ "hostPID": true }), "hostPID"),
+        (json!({ "hostNetwork": true }), "other jobs"),
+        (json!({ "restartPolicy": "Never" }), "OnFailure"),
+        (json!({ "terminationGracePeriodSeconds": 0 }), "from 1"),
+        (json!({ "containers": {} }), "list of objects"),
+        (json!({ "containers": [{ "name": "worker", "args": [] }] }), "`args`"),
+        (json!({ "containers": [{ "name": "step", "image": "a" }] }), "--default-image"),
+        (json!([]), "must be an object"),
+    ] {
+        let error = check(&settings(json!({ "spec": spec }))).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+    assert_eq!(check(&settings(json!({ "spec": null }))), Ok(()));
+}
