@@ -15,11 +15,13 @@ pub(super) const STATE: &str = "state.backup";
 pub(super) const COPIES: &str = "artifacts";
 pub(super) const MANIFEST: &str = "manifest.json";
 
-const LOCK: &str = ".lock";
+const LOCK: &str = ".orc-lock";
 /// The backup that is being written. The next command reuses the files that an interrupted one has left in it.
-const UNFINISHED: &str = "unfinished";
+const UNFINISHED: &str = "orc-unfinished";
 const INCOMPLETE: &str = ".incomplete";
 const CLUSTER_DIGITS: usize = 8;
+/// The number of earlier backups in which the next one looks for a file.
+const SEARCHED_MAX: usize = 16;
 
 /// A folder of backups that no other command writes to.
 pub(super) struct Series {
@@ -82,7 +84,11 @@ impl Series {
 
     /// The folders with the copies of earlier backups, newest first.
     pub(super) fn earlier_copies(&self) -> Result<Vec<PathBuf>, Failure> {
-        Ok(names(&self.folder)?.iter().map(|name| name.within(&self.folder).join(COPIES)).collect())
+        Ok(names(&self.folder)?
+            .iter()
+            .take(SEARCHED_MAX)
+            .map(|name| name.within(&self.folder).join(COPIES))
+            .collect())
     }
 
     /// Gives the unfinished backup its name, and returns its path.
@@ -203,7 +209,7 @@ mod tests {
     #[test]
     fn other_names_are_not_backups() {
         for text in
-            ["unfinished", "orc-12345678-old", "orc-12345678-20300101T000000000Z.copy", "orc-1-20300101T0Z"]
+            [UNFINISHED, "orc-12345678-old", "orc-12345678-20300101T000000000Z.copy", "orc-1-20300101T0Z"]
         {
             assert_eq!(Name::parse(text), None, "{text}");
         }

@@ -26,7 +26,7 @@ fn back_up(pods: &Pods) -> Result<(PathBuf, Value)> {
 fn backups(pods: &Pods) -> Result<Vec<String>> {
     let names =
         fs::read_dir(pods.path("backups"))?.flatten().map(|entry| entry.file_name().display().to_string());
-    let mut names: Vec<String> = names.filter(|name| name != ".lock").collect();
+    let mut names: Vec<String> = names.filter(|name| name != ".orc-lock").collect();
     names.sort();
     Ok(names)
 }
@@ -169,7 +169,8 @@ async fn a_backup_outlasts_a_kill_and_the_deletion_of_a_file_that_its_state_list
     let _worker = pods.start_worker(&[])?;
     let (run, artifact) = pods.build()?;
     // The command stops at this pipe, after it has saved the state, until the test opens the other end.
-    let (unfinished, state) = (pods.path("backups/unfinished"), pods.path("backups/unfinished/state.backup"));
+    let (unfinished, state) =
+        (pods.path("backups/orc-unfinished"), pods.path("backups/orc-unfinished/state.backup"));
     let pipe = copy_in(&unfinished, &artifact);
     fs::create_dir_all(unfinished.join("artifacts"))?;
     ensure!(Command::new("mkfifo").arg(&pipe).status()?.success());
