@@ -365,18 +365,12 @@ impl Replica {
             let result = match core.leader_route() {
                 LeaderRoute::Here => core.change_members(change.clone()).await,
                 LeaderRoute::Nowhere => Err(MembershipError::NotLeader),
-                LeaderRoute::To(leader) => {
-                    match core
-                        .peers
-                        .call(leader, &Request::Change(change.clone()), MEMBERSHIP_CHANGE_TIMEOUT)
-                        .await
-                    {
-                        Ok(Response::Changed(result)) => result,
-                        Ok(_) => Err(MembershipError::Unknown),
-                        Err(error) if error.is_certainly_not_sent() => Err(MembershipError::NotLeader),
-                        Err(_) => Err(MembershipError::Unknown),
-                    }
-                }
+                LeaderRoute::To(leader) => match self.send_change(leader, change.clone()).await {
+                    Ok(Response::Changed(result)) => result,
+                    Ok(_) => Err(MembershipError::Unknown),
+                    Err(error) if error.is_certainly_not_sent() => Err(MembershipError::NotLeader),
+                    Err(_) => Err(MembershipError::Unknown),
+                },
             };
             match (&change, result) {
                 (_, Err(MembershipError::NotLeader)) if Instant::now() < leader_deadline => {
@@ -392,6 +386,19 @@ impl Replica {
                 }
                 (_, result) => return result,
             }
+        }
+    }
+
+    /// A replacement has its own connection, because an older leader would close the one that carries proposals.
+    async fn send_change(&self, leader: u64, change: Change) -> Result<Response, CallError> {
+        let peers = &self.inner.core.peers;
+        let own_connection = peers.address(leader).filter(|_| matches!(change, Change::Replace(_)));
+        let request = Request::Change(change);
+        match own_connection {
+            Some(address) => {
+                peers.call_once(&address, Some(leader), &request, MEMBERSHIP_CHANGE_TIMEOUT).await
+            }
+            None => peers.call(leader, &request, MEMBERSHIP_CHANGE_TIMEOUT).await,
         }
     }
 

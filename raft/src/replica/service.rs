@@ -166,7 +166,9 @@ impl NodeService {
             Request::Status => Response::Status(Box::new(status::own(&self.core).await)),
             Request::Cluster { node } => {
                 let cluster = self.core.peers.local().cluster.ok_or(io::ErrorKind::NotConnected)?;
-                Response::Cluster { cluster, known: self.core.members.was_ever_member(node).await }
+                // A founder answers before its first membership exists.
+                let known = node == self.core.node.0 || self.core.members.was_ever_member(node).await;
+                Response::Cluster { cluster, known }
             }
             Request::Join(joiner) => Response::Changed(self.admit_joiner(from, joiner).await),
             Request::Change(change) => Response::Changed(self.core.change_members(change).await),
