@@ -33,7 +33,7 @@ pub const ATTEMPTS: Mount = Mount { source: "attempts", target: "/run/orc/attemp
 pub const SHARED: [Mount; 4] = [WORKSPACE, HOME, TEMP, ATTEMPTS];
 /// Has the [`LAUNCHER`], and is mounted read-only.
 pub const PROGRAMS: Mount = Mount { source: "bin", target: "/run/orc/bin" };
-/// Each script's container mounts only the subfolder of its own name, read-only. The [`SOCKET`] is in there.
+/// Each container mounts only the subfolder of its own name, read-only. The [`SOCKET`] is in there.
 pub const SOCKETS: Mount = Mount { source: "sockets", target: "/run/orc/socket" };
 /// Each service's container mounts only the subfolder of its own name, and leaves its marks there.
 pub const MARKS: Mount = Mount { source: "marks", target: "/run/orc/marks" };

@@ -40,6 +40,7 @@ pub(super) async fn run(global: &Global, args: &WorkerArgs, stage: Stage) -> Res
         async move {
             stop.await;
             pod.begin_stop();
+            tracing::warn!("the pod is stopping, so its job may have to start again");
         }
     };
     tokio::select! {

@@ -14,6 +14,8 @@
 //
 // `mark FOLDER [SECONDS PORT [CHECK...]]` is the hook after each start of a service's container, and records that start.
 // With SECONDS, it holds up the next containers until CHECK succeeds, or else until PORT is open.
+//
+// `wait SOCKET` is the hook before the stop of a service. It delays that stop until the worker has closed its socket.
 
 #include "../process/launch.h"
 
@@ -185,14 +187,18 @@ static void greet(long worker, const struct timespec *started_at, char **env) {
     for (; *env; env++) write_all(worker, *env, length_of(*env) + 1);
 }
 
-static void serve(const char *path, char **env) {
+static long connect_to_worker(const char *path) {
     static struct sockaddr_un address = {.sun_family = AF_UNIX};
     for (unsigned at = 0; path[at] && at < sizeof address.sun_path - 1; at++) address.sun_path[at] = path[at];
+    return connect_to(&address, sizeof address);
+}
+
+static void serve(const char *path, char **env) {
     struct timespec started_at;
     CALL(clock_gettime, CLOCK_MONOTONIC, &started_at, 0, 0);
     for (;;) {
         reap();
-        long worker = connect_to(&address, sizeof address);
+        long worker = connect_to_worker(path);
         if (worker < 0) {
             if (is_terminated) return;
             pause_for(25);
@@ -252,6 +258,8 @@ int main(int argc, char **argv) {
     CALL(rt_sigprocmask, SIG_BLOCK, &ALL_SIGNALS, 0, sizeof ALL_SIGNALS);
     sources[2].fd = checked(CALL(signalfd4, -1, &ALL_SIGNALS, sizeof ALL_SIGNALS, SFD_CLOEXEC | SFD_NONBLOCK));
     if (argv[1][0] == 's') serve(argv[2], argv + argc + 1);
-    else mark(argv + 2, argv + argc + 1);
+    if (argv[1][0] == 'm') mark(argv + 2, argv + argc + 1);
+    char unsent;
+    if (argv[1][0] == 'w') read_all(connect_to_worker(argv[2]), &unsent, 1);
     return CALL(exit, 0, 0, 0, 0);
 }

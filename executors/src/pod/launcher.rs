@@ -1,21 +1,17 @@
 //! The worker's side of the protocol in `launcher.c`. A script can imitate its launcher, so all input has limits.
 
 use std::collections::BTreeMap;
-use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::PermissionsExt;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use orc_client::TaskError;
 use orc_client::wire::container::Container;
-use orc_internal::pod as layout;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::{sleep, timeout};
 
 use super::Volume;
-use crate::files::about;
 
 /// `launcher.c` has the same two limits.
 const REQUEST_BYTES_MAX: usize = 2 << 20;
@@ -55,11 +51,7 @@ pub(super) struct Request {
 
 impl Launcher {
     pub(super) fn listen(volume: &Volume, name: &str, setting: &Container) -> io::Result<Self> {
-        let path = volume.path(layout::SOCKETS).join(name).join(layout::SOCKET);
-        fs::remove_file(&path).ok();
-        let listener = UnixListener::bind(&path).map_err(about(&path))?;
-        // The container may have another user, and only it mounts this folder.
-        fs::set_permissions(&path, Permissions::from_mode(0o777))?;
+        let listener = volume.listen(name)?;
         Ok(Self { name: name.to_owned(), setting: setting.clone(), listener, starts: Mutex::default() })
     }
 

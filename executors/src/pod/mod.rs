@@ -28,6 +28,7 @@ use orc_client::wire::LogStream;
 use orc_client::wire::container::Container;
 use orc_client::{Client, TaskCtx, TaskError};
 use orc_internal::pod::Plan;
+use tokio::net::UnixListener;
 use tokio::sync::watch;
 
 use self::launcher::Launcher;
@@ -57,6 +58,8 @@ struct Parts {
     plan: Plan,
     volume: Arc<Volume>,
     launchers: Vec<Launcher>,
+    /// The services of a stopping pod run until these sockets close.
+    _of_services: Vec<UnixListener>,
     reports: Reports,
     /// For each service, how many of its ends have already failed a step.
     known_ends: Mutex<BTreeMap<String, u32>>,
@@ -88,6 +91,8 @@ impl Pod {
         let launchers =
             plan.containers.iter().map(|(name, setting)| Launcher::listen(&volume, name, setting));
         let launchers = launchers.collect::<io::Result<_>>()?;
+        let of_services = plan.services.values().map(|service| volume.listen(&service.container));
+        let of_services = of_services.collect::<io::Result<_>>()?;
         let workspaces = Workspaces::in_pod(Arc::clone(&volume), &plan.claim, client.clone()).await?;
         let workdir =
             Workdir::default().with_workspaces(workspaces).with_copies(0).with_env(plan.env.clone());
@@ -96,6 +101,7 @@ impl Pod {
             plan,
             volume,
             launchers,
+            _of_services: of_services,
             known_ends: Mutex::default(),
             is_stopping: AtomicBool::new(false),
             given_up: watch::Sender::new(None),

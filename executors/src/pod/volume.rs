@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use orc_internal::pod::{self as layout, Mount, Plan};
+use tokio::net::UnixListener;
 
 use crate::files::{about, empty_folder};
 use crate::job::ConfinedFolders;
@@ -36,7 +37,8 @@ impl Volume {
             (self.root.join(layout::WORKER_TEMP), 0o700),
             (self.workspaces(), 0o700),
         ];
-        folders.extend(plan.containers.keys().map(|name| (self.path(layout::SOCKETS).join(name), 0o755)));
+        let names = plan.containers.keys().chain(plan.services.values().map(|service| &service.container));
+        folders.extend(names.map(|name| (self.path(layout::SOCKETS).join(name), 0o755)));
         folders.extend(plan.services.values().map(|service| (self.marks(&service.container), 0o777)));
         for (folder, mode) in folders {
             // This also clears the setgid bit of the volume, which every new folder would inherit.
@@ -48,6 +50,15 @@ impl Volume {
         fs::write(&launcher, LAUNCHER)
             .and_then(|()| fs::set_permissions(&launcher, Permissions::from_mode(0o755)))
             .map_err(about(&launcher))
+    }
+
+    /// Opens the socket that a container sees.
+    pub(super) fn listen(&self, container: &str) -> io::Result<UnixListener> {
+        let path = self.path(layout::SOCKETS).join(container).join(layout::SOCKET);
+        fs::remove_file(&path).ok();
+        let listener = UnixListener::bind(&path).map_err(about(&path))?;
+        // The container may have another user, and only it mounts this folder.
+        fs::set_permissions(&path, Permissions::from_mode(0o777)).map(|()| listener)
     }
 
     pub(super) fn path(&self, folder: Mount) -> PathBuf {

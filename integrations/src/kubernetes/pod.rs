@@ -210,11 +210,9 @@ impl Builder<'_> {
 
     fn script(&self, name: &str, setting: &Container) -> Result<Value, String> {
         let mut container = self.step(name, &setting.image, setting.pull, setting.memory, setting.cpus)?;
-        let mut mounts = Vec::from(layout::SHARED.map(|shared| mount(shared, None, false)));
-        mounts.push(mount(layout::SOCKETS, Some(name), true));
-        let socket = format!("{}/{}", layout::SOCKETS.target, layout::SOCKET);
+        let mounts = layout::SHARED.map(|shared| mount(shared, None, false));
         let own =
-            json!({ "command": [launcher(), "serve", socket], "workingDir": "/", "volumeMounts": mounts });
+            json!({ "command": [launcher(), "serve", socket()], "workingDir": "/", "volumeMounts": mounts });
         merge(&mut container, &own);
         if let Some(user) = &setting.user {
             merge(&mut container, &json!({ "securityContext": run_as(&text(user))? }));
@@ -272,7 +270,7 @@ impl Builder<'_> {
             "lifecycle": {
                 "postStart": { "exec": { "command": started } },
                 // In a pod that is stopping, the scripts still need their services.
-                "preStop": { "sleep": { "seconds": self.template.grace_seconds } },
+                "preStop": { "exec": { "command": [launcher(), "wait", socket()] } },
             },
         });
         merge(&mut container, &own);
@@ -293,6 +291,7 @@ impl Builder<'_> {
         let mut container = restricted(image, pull);
         container["volumeMounts"] = json!([
             mount(layout::PROGRAMS, None, true),
+            mount(layout::SOCKETS, Some(name), true),
             { "name": SHARED_MEMORY_VOLUME, "mountPath": "/dev/shm" },
         ]);
         merge(&mut container, &self.template.step);
@@ -363,6 +362,10 @@ fn mount(folder: Mount, subfolder: Option<&str>, is_read_only: bool) -> Value {
 
 fn launcher() -> String {
     format!("{}/{}", layout::PROGRAMS.target, layout::LAUNCHER)
+}
+
+fn socket() -> String {
+    format!("{}/{}", layout::SOCKETS.target, layout::SOCKET)
 }
 
 fn check_image(image: &str) -> Result<(), String> {

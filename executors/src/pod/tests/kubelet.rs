@@ -74,10 +74,15 @@ impl Kubelet {
 
     /// Runs a hook or a probe in the service's container.
     pub(super) async fn in_service(&self, argv: &[&str], ready: &str) -> bool {
+        within(self.begin_in_service(argv, ready).wait()).await.unwrap().success()
+    }
+
+    pub(super) fn begin_in_service(&self, argv: &[&str], ready: &str) -> Child {
         let mut command = self.container();
+        command.arg("--ro-bind").arg(self.path(layout::SOCKETS, SERVICE)).arg(layout::SOCKETS.target);
         command.arg("--bind").arg(self.path(layout::MARKS, SERVICE)).arg(layout::MARKS.target);
         command.args(["--setenv", layout::READY_VARIABLE, ready]).args(argv);
-        within(command.status()).await.unwrap().success()
+        command.spawn().expect("bubblewrap is installed")
     }
 
     pub(super) async fn start_service(&self) {

@@ -103,3 +103,14 @@ async fn a_service_that_the_pod_lacks_is_named_with_the_cause() {
         assert!(error.code == NOT_IN_POD && error.message.contains(cause), "{error:?}");
     }
 }
+
+#[tokio::test]
+async fn the_stop_of_a_service_waits_until_the_worker_is_gone() {
+    let kubelet = Kubelet::new(json!({ "image": "db" })).await;
+    let mut hook = kubelet.begin_in_service(&["/run/orc/bin/launcher", "wait", "/run/orc/socket/worker"], "");
+    let (connection, _) = within(kubelet.pod.0._of_services[0].accept()).await.unwrap();
+    kubelet.start_service().await;
+    assert!(hook.try_wait().unwrap().is_none());
+    drop(connection);
+    assert!(within(hook.wait()).await.unwrap().success());
+}

@@ -98,7 +98,7 @@ fn a_needed_service_starts_first_and_holds_up_the_others_for_a_limited_time() {
     );
     assert_eq!(app["postStart"]["exec"]["command"], json!([launcher(), "mark", "/run/orc/marks"]));
     assert_eq!(spec["hostAliases"], json!([{ "ip": "127.0.0.1", "hostnames": ["app"] }]));
-    assert_eq!(app["preStop"]["sleep"]["seconds"], 120);
+    assert_eq!(app["preStop"]["exec"]["command"], json!([launcher(), "wait", socket()]));
     assert_eq!(spec["containers"][0]["args"][2], "--drain-timeout=100000ms");
 }
 
