@@ -1,0 +1,161 @@
+"""What the steps of a job find in their pod. executors/src/pod has the cases that need no kubelet."""
+
+import json
+import re
+
+import images
+import pool
+from chart import Release
+from cluster import Manifest
+
+REDIS = ["redis-server", "--protected-mode", "no", "--save", ""]
+MISSING = "localhost/missing:1"
+
+
+def passed(release: Release, run_id: str) -> str:
+    """Returns the log."""
+    run, log = pool.ended(release, run_id), release.orc("logs", run_id)
+    assert run["status"] == "completed", (run.get("error"), log)
+    return log
+
+
+def failure(release: Release, run_id: str) -> str:
+    run = pool.ended(release, run_id)
+    assert run["status"] == "failed", release.orc("logs", run_id)
+    return json.dumps(run["error"])
+
+
+def as_user(user: object, script: str) -> Manifest:
+    return {"image": {"name": images.BUSYBOX, "user": user}, "run": script}
+
+
+def test_the_steps_of_a_job_share_their_files_and_services_across_images_and_users(release: Release) -> None:
+    pool.install(release)
+    release.kubectl(
+        "label", "namespace", release.jobs_namespace, "--overwrite", "pod-security.kubernetes.io/enforce=baseline"
+    )
+    each_folder = "for folder in /workspace ~ /tmp; do"
+    users = pool.start(
+        release,
+        {"run": f"{each_folder} echo 1 > $folder/all; done; git init --quiet; echo WORD=exported >> $ORC_ENV"},
+        as_user(1000, f"umask 077; {each_folder} cd $folder; echo 2 >> all; mkdir own; echo 2 > own/file; done"),
+        as_user("root", f"umask 077; {each_folder} cd $folder; echo 3 >> all; echo 3 > of-root; done"),
+        {
+            "image": images.BASH,
+            "run": f"{each_folder} cd $folder; echo $(cat all own/file of-root) $WORD; rm -r own; done",
+        },
+        {"run": "git status --short"},
+        workspace=True,
+    )
+    # The second service exits unless the first is ready, and each `$(…)` must reach a shell unchanged.
+    late = ["sh", "-c", 'sleep 2; exec "$@"', "sh", *REDIS]
+    seed = '[ "$(redis-cli -h db set key "$KEY")" = OK ] && exec sleep 600'
+    services = {
+        "db": {"image": images.REDIS, "entrypoint": [], "command": late, "port": 6379},
+        "seed": {
+            "image": images.REDIS,
+            "needs": ["db"],
+            "env": {"KEY": "$(HOSTNAME)"},
+            "command": ["sh", "-c", seed],
+            "ready": '[ -n "$(redis-cli get key)" ]',
+        },
+    }
+    skipped = {"if": "${{ steps.first.outputs.exitCode != 0 }}", "image": "localhost/missing:2", "run": "false"}
+    web = {"web": {"run": "echo up > served; exec sleep 600", "ready": "test -e served"}}
+    served = pool.start(
+        release,
+        {"id": "first", "services": web, "run": "echo web is $(cat served)"},
+        skipped | {"services": {"other": {"image": MISSING}}},
+        {"image": images.REDIS, "services": services, "steps": [{"run": "echo key is $(redis-cli -h db get key)"}]},
+        workspace=True,
+    )
+    assert passed(release, users).count("1 2 3 2 3 exported") == 3
+    log = passed(release, served)
+    assert "web is up" in log and "key is $(HOSTNAME)" in log
+
+    report = '<testsuite><testcase name="sums"><failure message="off by one"/></testcase></testsuite>'
+    alone = {
+        "image": images.BUSYBOX,
+        "cache": {"key": "home", "paths": ["~/cached"]},
+        "reports": {"junit": "report.xml"},
+        "run": f"[ -e ~/cached ] || {{ touch ~/cached; exit; }}; echo '{report}' > report.xml; false",
+    }
+    passed(release, pool.start(release, alone))
+    assert "test sums failed" in failure(release, pool.start(release, alone))
+
+
+def test_a_step_that_its_pod_cannot_serve_says_why(release: Release) -> None:
+    pool.install(release)
+    step = {"image": images.BUSYBOX, "run": "true"}
+    crash = {"image": images.BUSYBOX, "command": ["sh", "-c", "echo no license; exit 3"], "port": 1234}
+    never = {"image": images.REDIS, "ready": "echo not yet; false", "readyTimeout": "3s"}
+    chosen = {"id": "choose", "run": f"echo image={images.BASH} >> $ORC_OUTPUT"}
+    cases: list[tuple[list[Manifest], list[str]]] = [
+        ([step | {"services": {"db": {"image": MISSING}}}], ["IMAGE_UNAVAILABLE", MISSING]),
+        ([step | {"services": {"db": crash}}], ["SERVICE_FAILED", "no license"]),
+        ([step | {"services": {"db": never}}], ["SERVICE_FAILED", "exit code 1: not yet"]),
+        ([chosen, step | {"image": "${{ steps.choose.outputs.image }}"}], ["NOT_IN_POD", images.BASH]),
+        ([as_user("node", "true")], ["a number or `root`"]),
+    ]
+    runs = [(pool.start(release, *steps, workspace=True), words) for steps, words in cases]
+    for run_id, words in runs:
+        error = failure(release, run_id)
+        assert all(word in error for word in words), error
+
+
+def test_a_sealed_job_continues_in_another_pod_with_its_home_and_tmp(release: Release) -> None:
+    pool.install(release)
+    steps = [
+        {"id": "before", "run": "echo $HOSTNAME > pod; echo 1 > ~/home; echo 2 > /tmp/tmp; echo WORD=3 >> $ORC_ENV"},
+        {"id": "pause", "approval": {"prompt": "Go on?"}},
+        {"id": "after", "run": '[ "$(cat pod)" != $HOSTNAME ]; echo found $(cat ~/home /tmp/tmp) $WORD $(cat source)'},
+    ]
+    workflow = {"name": "CI", "defaults": {"retry": 1, "image": images.BUSYBOX}, "steps": steps}
+    with pool.repository(release.kubernetes) as repository:
+        repository.commit({".orc/ci.yaml": json.dumps(workflow), "source": "4"})
+        release.orc("repo", "add", repository.url, "--name", "shop", "--poll", "1m")
+        [approval] = release.kubernetes.until("the job waits", lambda: release.read("approval", "list")["items"])
+        pool.wait_until_clean(release)
+        release.orc("approval", "approve", approval["id"])
+        log = passed(release, approval["runId"])
+    assert "found 1 2 3 4" in log and "Restored the folder from its seal" in log
+
+
+def test_a_deleted_pod_finishes_its_job_with_its_services_and_its_failure_is_no_verdict(release: Release) -> None:
+    # Unless a pod ends with its worker, this grace period exceeds the patience of the test.
+    pool.install(release, grace_seconds=600)
+    wait = 'echo "waiting in $HOSTNAME"; until [ -e /tmp/pass ]; do [ ! -e /tmp/fail ]; sleep 0.1; done'
+    services = {"db": {"image": images.REDIS, "command": REDIS, "port": 6379}}
+    block = {"image": images.REDIS, "services": services, "steps": [{"run": wait}, {"run": "redis-cli ping"}]}
+    drained, failing = pool.start(release, block, workspace=True), pool.start(release, {"run": wait})
+    for run_id, file in ((drained, "/tmp/pass"), (failing, "/tmp/fail")):
+        pod = waiting_pod(release, run_id, attempt=1)
+        in_jobs(release, "delete", "pod", pod, "--wait=false")
+        wait_until_stopping(release, pod)
+        in_jobs(release, "exec", pod, "--container=script-1", "--", "touch", file)
+    in_jobs(
+        release, "exec", waiting_pod(release, failing, attempt=2), "--container=script-1", "--", "touch", "/tmp/pass"
+    )
+    assert "PONG" in passed(release, drained)
+    assert "its pod was stopping" in passed(release, failing)
+    pool.wait_until_clean(release)
+
+
+def in_jobs(release: Release, *arguments: str) -> str:
+    return release.kubernetes.run("kubectl", "--namespace", release.jobs_namespace, *arguments)
+
+
+def waiting_pod(release: Release, run_id: str, attempt: int) -> str:
+    """Returns the pod's name when Kubernetes knows that it runs."""
+    names: list[str] = release.kubernetes.until(
+        "the script waits", lambda: re.findall(r"waiting in (\S+)", release.orc("logs", run_id))[attempt - 1 :]
+    )
+    in_jobs(release, "wait", "--for=condition=Ready", f"pod/{names[0]}")
+    return names[0]
+
+
+def wait_until_stopping(release: Release, pod: str) -> None:
+    release.kubernetes.until(
+        "the worker has its signal",
+        lambda: "the pod is stopping" in in_jobs(release, "logs", pod, "--container=worker"),
+    )
