@@ -67,7 +67,11 @@ class Kubernetes:
     def kill(self, name: str) -> None:
         pid = int((self.folder / f"{name}.pid").read_text())
         self.run("sh", "-c", f"kill -KILL {pid}")
-        self.until(f"{name} has ended", lambda: not Path(f"/proc/{self.first_pid}/root/proc/{pid}").exists())
+        self.until(f"{name} has ended", lambda: not self.seen_inside(f"proc/{pid}").exists())
+
+    def seen_inside(self, path: str) -> Path:
+        """Returns the host's name for a path in the cluster's mounts."""
+        return Path("/proc", str(self.first_pid), "root", path.lstrip("/"))
 
     def in_network(self, work: Callable[[], T]) -> T:
         """Calls `work` in the cluster's network. Its sockets and threads stay there. It cannot resolve names."""

@@ -19,7 +19,7 @@ def test_the_cluster_has_no_route_out(kubernetes: Kubernetes) -> None:
 
 def test_the_settings_and_cgroups_of_the_host_are_read_only_in_the_cluster(kubernetes: Kubernetes) -> None:
     for path in ("/proc/sys/vm/overcommit_memory", "/proc/sys/kernel/panic", "/sys/module", "/sys/fs/cgroup/memory"):
-        assert os.statvfs(f"/proc/{kubernetes.first_pid}/root{path}").f_flag & os.ST_RDONLY, path
+        assert os.statvfs(kubernetes.seen_inside(path)).f_flag & os.ST_RDONLY, path
 
 
 def test_a_changed_setting_of_the_host_is_noticed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -26,7 +26,7 @@ def test_one_install_founds_a_secured_cluster_with_its_workers_pool_and_backups(
     ):
         variables = release.variables | {"ORC_ADDR": f"https://{host}:7420"}
         assert "ann" in kubernetes.run(PROGRAM, "whoami", env=variables)
-    with pytest.raises(Failed, match="token"):
+    with pytest.raises(Failed, match="UNAUTHENTICATED"):
         kubernetes.run(PROGRAM, "runs", "list", env=release.variables | {"ORC_TOKEN": ""})
 
     [worker] = release.pods(WORKERS)
