@@ -14,6 +14,7 @@ def test_a_backup_restores_state_artifacts_and_logs_into_new_claims(release: Rel
     release.install(pools={"default": None})
     release.wait_for_nodes()
     run_id = release.run(BUILD)
+    wait_until_logs_are_stored(release)
     release.orc("state", "set", "stock", 7)
     release.kubectl("create", "job", "now", "--from=cronjob/orc-backup")
     assert release.wait_for_job("now")
@@ -55,3 +56,17 @@ def test_after_a_failed_restore_no_cluster_is_founded_and_the_old_claims_still_w
     release.kubectl("delete", "statefulset", "orc", "--cascade=foreground")
     release.upgrade(restore={"into": ""})
     assert release.orc("state", "get", "stock").strip() == "7"
+
+
+def wait_until_logs_are_stored(release: Release) -> None:
+    """A node stores new lines in bundles, one at a time. The next bundle may be under way, but not the one after it."""
+
+    def count_files() -> int:
+        return int(release.read("cluster", "status")["artifacts"]["files"])
+
+    def log_and_count() -> int:
+        release.run({"name": "Later", "steps": [{"run": "echo later"}]})
+        return count_files()
+
+    before = count_files()
+    release.kubernetes.until("two more bundles of logs are stored", lambda: log_and_count() >= before + 2, within=60)
