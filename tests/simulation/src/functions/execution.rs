@@ -1,5 +1,5 @@
 //! One assignment of a function. The worker follows `docs/reference/journal.md`, but it dies between a step and its entry,
-//! and repeats writes late.
+//! repeats writes late, and sometimes has code that does not fit.
 
 use std::{collections::BTreeMap, rc::Rc, time::Duration};
 
@@ -36,6 +36,7 @@ pub struct Execution {
 enum Stop {
     Waits,
     Failed,
+    Diverged,
     /// The worker has died, or the attempt is over.
     Gone,
 }
@@ -76,6 +77,7 @@ impl Execution {
             Ok(value) => ("complete".to_owned(), json!({"output": value})),
             Err(Stop::Waits) => (format!("fail?wait=journal&seen={}", self.seen), error("TASK_PARKED")),
             Err(Stop::Failed) => ("fail".to_owned(), error(PLANNED_FAILURE)),
+            Err(Stop::Diverged) => ("fail?wait=resume".to_owned(), error("JOURNAL_DIVERGED")),
             Err(Stop::Gone) => return,
         };
         self.post(&route, body).await.ok();
@@ -86,6 +88,9 @@ impl Execution {
             self.sync(json!({})).await?;
         }
         self.check_nothing_is_lost();
+        if self.seen > 0 && self.rng.u32(..8) == 0 {
+            return Err(Stop::Diverged);
+        }
         let mut value = 0;
         for (place, stage) in program::stages(self.seed).into_iter().enumerate() {
             let key = format!("stage#{place}");
@@ -123,7 +128,8 @@ impl Execution {
     }
 
     async fn begin_wait(&mut self, key: &str, mut entry: Value) -> Result<(), Stop> {
-        if self.last(key).is_some() {
+        // A cancel has interrupted the wait of an earlier run.
+        if self.last(key).is_some_and(|last| last["earlier"] != true || last["state"] == "completed") {
             return Ok(());
         }
         (entry["key"], entry["state"]) = (key.into(), "waiting".into());
@@ -146,7 +152,9 @@ impl Execution {
         let loser = format!("{race}/1/next#0");
         self.begin_wait(&loser, signal).await?;
         sleep(Duration::from_millis(self.rng.u64(..300))).await;
-        let dropped = Vec::from_iter(self.entries.get(&loser).map(|entries| entries[0]["number"].clone()));
+        let waits =
+            self.entries.get(&loser).into_iter().flatten().filter(|entry| entry["state"] == "waiting");
+        let dropped = Vec::from_iter(waits.map(|entry| entry["number"].clone()));
         let won = json!({"key": race, "kind": "race", "state": "completed", "value": 0});
         self.write(json!({"entries": [won], "drop": dropped})).await
     }

@@ -1,5 +1,5 @@
-//! Durable functions under faults (law 15). Clients start generated programs, send their signals and retry their failures.
-//! Each program must have its undisturbed result, and no entry that a worker has read may change or get lost.
+//! Durable functions under faults (law 15). Clients start generated programs, send their signals, cancel some, resume
+//! those that pause, and retry them. Each program must have its undisturbed result, and no entry that a worker has read may change or get lost.
 
 mod execution;
 mod program;
@@ -72,15 +72,23 @@ async fn call_function(
     let start = post("/runs", "start", json!({"definition": definition(seed), "inputs": {"seed": seed}}));
     let started = harness.require(start, rng).await?.body;
     let id = started["runId"].as_str().unwrap_or_default();
-    let (signals, retry) = (format!("/runs/{id}/signals/next"), format!("/runs/{id}/retry"));
+    let [signals, cancel, retry] =
+        ["signals/next", "cancel", "retry"].map(|route| format!("/runs/{id}/{route}"));
     for number in 1..=stages.iter().filter(|stage| **stage == Stage::Signal).count() {
         sleep(Duration::from_millis(rng.u64(..700))).await;
         harness.require(post(&signals, &number.to_string(), json!(number)), rng).await?;
     }
+    let fails = stages.contains(&Stage::Failure);
+    if !fails && rng.u32(..3) == 0 {
+        sleep(Duration::from_millis(rng.u64(..700))).await;
+        harness.call(post(&cancel, "cancel", json!({})), rng).await?;
+    }
     let ended = await_end(harness, id, rng).await?;
-    let Some(failed) = ended.as_ref().filter(|_| stages.contains(&Stage::Failure)) else { return Ok(ended) };
+    let Some(stopped) = ended.as_ref().filter(|run| fails || run["status"] == "cancelled") else {
+        return Ok(ended);
+    };
     let code = if is_item(seed) { "ITEM_FAILED" } else { execution::PLANNED_FAILURE };
-    ensure!(failed["error"]["code"] == code, "law 15: {stages:?} must fail: {failed:#}");
+    ensure!(!fails || stopped["error"]["code"] == code, "law 15: {stages:?} must fail: {stopped:#}");
     let retried = harness.call(post(&retry, "retry", json!({})), rng).await?;
     if retried.status == StatusCode::NOT_FOUND {
         return Ok(None);
@@ -108,7 +116,7 @@ fn definition(seed: u64) -> Value {
     })
 }
 
-async fn await_end(harness: &Harness, id: &str, rng: &mut Rng) -> Result<Option<Value>> {
+pub async fn await_end(harness: &Harness, id: &str, rng: &mut Rng) -> Result<Option<Value>> {
     let (path, mut run) = (format!("/runs/{id}"), Value::Null);
     for _ in 0..LOOKS_MAX {
         let reply = harness.call(ApiRequest::new(Method::GET, &path), rng).await?;
@@ -119,9 +127,12 @@ async fn await_end(harness: &Harness, id: &str, rng: &mut Rng) -> Result<Option<
         if run["endedAt"].is_string() {
             return Ok(Some(run));
         }
+        if run["status"] == "paused" {
+            harness.ask(ApiRequest::new(Method::POST, &format!("{path}/resume")).json(json!({})), rng).await;
+        }
         sleep(RETRY_DELAY).await;
     }
-    bail!("law 15: a function does not end: {run:#}")
+    bail!("law 15: a run does not end: {run:#}")
 }
 
 /// Polls for attempts, and stays with a node until that node fails.
