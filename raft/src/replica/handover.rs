@@ -68,7 +68,9 @@ pub(super) async fn shutdown(inner: &Arc<Inner>, phases: &Phases) {
     }
     tracing::info!(node = %core.node, "node stops");
     match transfer(core, None).await {
-        Ok(_) | Err(TransferError::NotLeader | TransferError::NoOtherVoter) => {}
+        // The other followers learn of the successor only from its first heartbeat.
+        Ok(_) => sleep(2 * core.timings.heartbeat).await,
+        Err(TransferError::NotLeader | TransferError::NoOtherVoter) => {}
         Err(error) => tracing::warn!(%error, "leadership was not transferred"),
     }
     wait_until_idle(core).await;
