@@ -1,7 +1,7 @@
 //! `orc bridge` and `orc mcp`: run an integration with the cluster and the token that the command selects.
 
 use clap::Subcommand;
-use orc_integrations::{Error, brokers, git_hosts, linear, mcp};
+use orc_integrations::{Error, brokers, git_hosts, kubernetes, linear, mcp};
 use orc_internal::outside::Times;
 
 use crate::{Failure, Global, NodeError, connect::builder, stop_requested};
@@ -14,6 +14,8 @@ pub enum BridgeCommand {
     Linear(linear::Command),
     #[command(flatten)]
     Broker(brokers::Command),
+    #[command(flatten)]
+    Kubernetes(kubernetes::Command),
 }
 
 pub(super) async fn run(global: &Global, command: BridgeCommand) -> Result<(), Failure> {
@@ -24,6 +26,9 @@ pub(super) async fn run(global: &Global, command: BridgeCommand) -> Result<(), F
         BridgeCommand::GitHost(command) => git_hosts::run(client, command, stop).await,
         BridgeCommand::Linear(command) => linear::run(client, command, stop).await,
         BridgeCommand::Broker(command) => brokers::run(client, command, stop).await,
+        BridgeCommand::Kubernetes(command) => {
+            kubernetes::run(client, command, orc_executors::pod_labels(), stop).await
+        }
     }?)
 }
 

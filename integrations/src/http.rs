@@ -9,13 +9,30 @@ use crate::Error;
 /// A shorter text also occurs by chance.
 const TOKEN_BYTES_MIN: usize = 8;
 
-/// The client follows no redirect, because a redirect could carry a credential to another host.
 pub(crate) fn client() -> Result<reqwest::Client, Error> {
-    orc_client::tls::http_builder()
+    build(builder())
+}
+
+pub(crate) fn builder() -> reqwest::ClientBuilder {
+    with_limits(orc_client::tls::http_builder())
+}
+
+/// The client trusts neither the system's authorities nor those of `ORC_CA`.
+pub(crate) fn builder_trusting_only(authorities: Vec<reqwest::Certificate>) -> reqwest::ClientBuilder {
+    with_limits(reqwest::Client::builder().http1_only().tls_certs_only(authorities))
+}
+
+/// The client follows no redirect, because a redirect could carry a credential to another host.
+fn with_limits(builder: reqwest::ClientBuilder) -> reqwest::ClientBuilder {
+    builder
         .user_agent(concat!("orc/", env!("CARGO_PKG_VERSION")))
         .connect_timeout(times().connect)
         .timeout(times().answer)
         .redirect(reqwest::redirect::Policy::none())
+}
+
+pub(crate) fn build(builder: reqwest::ClientBuilder) -> Result<reqwest::Client, Error> {
+    builder
         .build()
         .map_err(|error| Error::Usage(format!("no HTTP client can be created: {}", describe(error))))
 }

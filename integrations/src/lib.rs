@@ -8,6 +8,7 @@ mod error;
 pub mod fuzzing;
 pub mod git_hosts;
 mod http;
+pub mod kubernetes;
 pub mod linear;
 mod markdown;
 pub mod mcp;
