@@ -199,6 +199,9 @@ pub(crate) fn validate(out: &Out, args: ValidateArgs) -> Result<(), Failure> {
                 if compiled.triggers.names_tags() && !compiled.secrets.is_empty() {
                     out.hint("  hint: a tag gets secrets only if it is trusted: run `orc repo set REPO --tags PATTERN` once");
                 }
+                if compiled.definition.all_steps().any(|step| step.facts().is_agent) {
+                    out.hint("  hint: an agent needs a fixed worker with `--allow agent`, and never runs in the pod of a pool");
+                }
             }
             Err(errors) => note(&colored(&errors.render(&file))),
         }

@@ -2,9 +2,9 @@
 
 use alloc::{boxed::Box, format, vec, vec::Vec};
 
-use super::{reservation, scheduling::take_turn, share};
+use super::{reservation, scheduling::{refuse, take_turn}, share};
 use crate::{
-    Claim, ClaimEvent, ClaimId, Component, ComponentId, State, TaskId, TaskStatus, Workspace,
+    Claim, ClaimEvent, ClaimId, Component, ComponentId, Failure, State, TaskId, TaskStatus, Workspace,
     decide::claim::INHERITED_LABELS,
 };
 
@@ -88,6 +88,24 @@ pub(super) fn release_tasks(state: &mut State, id: &ComponentId) {
         state.change_task(&task, |task| task.claim = None);
     }
     change(state, id, |claim| claim.tasks.clear());
+}
+
+/// Fails a task that the claim of its job can never take, for example because an expression gave it a label.
+pub(super) fn refuse_if_unfit(state: &mut State, id: &TaskId) {
+    let Some(task) = state.tasks.get(id) else { return };
+    let worker = task.workspace().and_then(|used| state.components.get(used.worker.as_ref()?));
+    let Some(worker) = worker.filter(|worker| worker.claim.is_some()) else { return };
+    let mut labels = task.labels.clone().into_iter();
+    let lack = match labels.find(|label| !worker.satisfies(&[label.clone()].into())) {
+        _ if !worker.capabilities.contains(&task.action) => format!("the action `{}`", task.action),
+        Some((name, value)) => format!("the label {name}={value}"),
+        None => return,
+    };
+    let message = format!(
+        "a pool has started the worker of this job, which lacks {lack}. Give the job's first step the same \
+         `labels`, or this step a `workspace` of its own"
+    );
+    refuse(state, id, Failure::new("NOT_IN_POD", message));
 }
 
 fn change(state: &mut State, id: &ComponentId, change: impl FnOnce(&mut Claim)) {

@@ -74,6 +74,7 @@ pub(super) fn step_started(state: &mut State, id: RunId, place: StepIx) {
         attach(task, &workspace);
     });
     state.put_workspace(workspace);
+    super::claim::refuse_if_unfit(state, &task);
 }
 
 /// The workers of an environment take no other step, so a deployment cannot share a workspace with steps outside it.
@@ -108,7 +109,8 @@ fn enclosing_blocks(state: &State, run: &Run, holder: RunId) -> Vec<(BlockIx, St
 }
 
 /// The first step chooses the worker for all steps. It therefore demands their fixed labels and their actions
-/// too, provided that a connected worker has them.
+/// too, provided that a connected worker has them. Beside a pool it always does, because the worker of a claim
+/// cannot be restarted with more.
 fn labels_of_all_steps(
     state: &State,
     definition: &Definition,
@@ -135,6 +137,7 @@ fn labels_of_all_steps(
         let demands = actions.iter().map(|action| (format!("{ACTION_PREFIX}{action}").into(), "true".into()));
         demands.chain(labels.clone()).collect::<Labels>()
     });
+    let has_pool = || state.workers_with_disk(&Labels::new()).any(|worker| worker.is_pool);
     let is_met = |labels: &Labels| {
         let mut workers =
             state.workers_with_disk(labels).filter(|worker| worker.session.is_some() && !worker.draining);
@@ -145,7 +148,7 @@ fn labels_of_all_steps(
                 })
         })
     };
-    with_actions.into_iter().chain([labels]).find(is_met).unwrap_or_default()
+    with_actions.into_iter().chain([labels]).find(|labels| is_met(labels) || has_pool()).unwrap_or_default()
 }
 
 /// The steps that share a workspace with this task. Those on the workers of another token have a separate one.
@@ -285,6 +288,7 @@ pub(super) fn bound(state: &mut State, key: &WorkspaceKey, disk: &Text, worker: 
     let workspace = state.workspaces.share(key).expect("a workspace outlives its tasks");
     for task in Vec::from_iter(state.tasks_in(key).filter(|task| task.disk().is_none()).map(|task| task.id)) {
         state.change_task(&task, |task| attach(task, &workspace));
+        super::claim::refuse_if_unfit(state, &task);
     }
 }
 

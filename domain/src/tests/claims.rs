@@ -102,6 +102,31 @@ fn a_job_with_parallel_steps_has_one_claim_and_its_worker_takes_no_other_job() {
     assert_eq!(cluster.claims(), [cluster.claim_of(single(1))]);
 }
 
+fn with_label(def: StepDef) -> StepDef {
+    StepDef { labels: [("os".into(), "mac".into())].into(), ..def }
+}
+
+#[test]
+fn a_pool_gets_no_job_with_a_later_step_that_its_workers_cannot_take() {
+    let mut cluster = with_pool(9);
+    cluster.start_run(1, vec![shared(&[]), with_label(shared(&[0]))]);
+    assert_eq!(cluster.claims(), []);
+    join_offering(&mut cluster, ANN, 1, &[("orc.disk", ANN), ("os", "mac")], "b");
+    assert_eq!(placed(&cluster, 1, 0), Some((ANN, false)));
+}
+
+#[test]
+fn a_step_that_the_worker_of_its_claim_cannot_take_fails_at_once() {
+    // The job begins before the cluster knows a pool, so its first step does not demand the label.
+    let mut cluster = Cluster::new();
+    cluster.start_run(1, vec![shared(&[]), with_label(shared(&[0]))]);
+    cluster.ok(pool_registration(1));
+    cluster.ok(opening(&pool(), "bridge", 1));
+    cluster.start_worker(step_task(1, 0));
+    cluster.complete(step_task(1, 0), "1");
+    assert_eq!(code(&cluster, 1), "NOT_IN_POD");
+}
+
 #[test]
 fn no_time_limit_of_an_attempt_runs_while_the_pool_reports_why_its_worker_waits() {
     let mut cluster = with_pool(1);
