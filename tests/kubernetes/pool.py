@@ -42,9 +42,10 @@ def ended(release: Release, run_id: str) -> Any:
 
 
 def wait_for_reason(release: Release, run_id: str, text: str) -> None:
-    release.kubernetes.until(
-        f"the run says `{text}`", lambda: text in json.dumps(release.read("runs", "explain", run_id))
-    )
+    try:
+        release.kubernetes.until(f"the run says `{text}`", lambda: text in release.orc("runs", "explain", run_id))
+    except Failed as error:
+        raise Failed(f"{error}, but it says:\n{release.orc('runs', 'explain', run_id)}") from None
 
 
 def seconds(time: str) -> float:

@@ -48,7 +48,7 @@ def test_faults_cause_no_wrong_verdict_and_repeat_no_deployment(release: Release
     outcomes: Counter[str] = Counter()
     assert sorted(run["git"]["sha"] for run in runs) == sorted(is_good)
     for run in (release.read("runs", "get", listed["id"]) for listed in runs):
-        sha, outcome = run["git"]["sha"], run.get("error", {}).get("code", "passed")
+        sha, outcome = run["git"]["sha"], (run.get("error") or {"code": "passed"})["code"]
         outcomes[outcome] += 1
         # A deployment that loses its pod has no verdict.
         allowed = {"passed": [1], "OUTCOME_UNKNOWN": [0, 1]} if is_good[sha] else {"EXIT_1": [0]}
@@ -106,7 +106,7 @@ def disturb_until_ended(release: Release) -> list[Any]:
     for name in cycle(faults):
         time.sleep(PAUSE_S)
         runs = pool.runs_of_repository(release)
-        if len(done) == len(faults) and sum("endedAt" in run for run in runs) == COMMIT_COUNT:
+        if len(done) == len(faults) and sum(bool(run["endedAt"]) for run in runs) == COMMIT_COUNT:
             break
         assert time.monotonic() < deadline, Counter(run["status"] for run in runs)
         faults[name]()

@@ -19,14 +19,17 @@ def test_a_fork_gets_a_pod_only_from_a_pool_for_forks(release: Release) -> None:
         host.add_file("dev", "shop", ".orc/ci.yaml", json.dumps(WORKFLOW))
         release.variables["ORC_REPO_TOKEN"] = host.token()
         release.orc("repo", "add", f"{host.url}/dev/shop", "--name", "shop", "--poll", "2s")
-        # The pull request of a writer needs no approval.
         host.add_user("ann")
-        host.call("PUT", "/repos/dev/shop/collaborators/ann", {"permission": "write"})
         host.call("POST", "/repos/dev/shop/forks", {}, "ann")
         host.add_file("ann", "shop", "change", "of the fork")
         host.call("POST", "/repos/dev/shop/pulls", {"head": "ann:main", "base": "main", "title": "Change"}, "ann")
 
-        [run] = kubernetes.until("the pull request has a run", lambda: pool.runs_of_repository(release))
+        [request] = kubernetes.until("the fork asks for an approval", lambda: release.read("approval", "list")["items"])
+        release.orc("approval", "approve", request["id"])
+        [run] = kubernetes.until(
+            "the pull request has a run",
+            lambda: [one for one in pool.runs_of_repository(release) if one["git"]["file"] == ".orc/ci.yaml"],
+        )
         pool.wait_for_reason(release, run["id"], "--allow-forks")
         # The pool has had its turn once it has finished a later job.
         assert pool.ended(release, pool.start(release, {"run": "true"}))["status"] == "completed"

@@ -33,7 +33,7 @@ def test_a_pod_that_cannot_start_says_why(release: Release) -> None:
     ):
         error = pool.ended(release, run_id)["error"]
         assert (error["code"], text in error["message"]) == (code, True), error
-    assert "endedAt" not in release.read("runs", "get", large)
+    assert release.read("runs", "get", large)["endedAt"] is None
     release.orc("runs", "cancel", large)
     pool.wait_until_clean(release)
 

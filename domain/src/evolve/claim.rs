@@ -2,7 +2,11 @@
 
 use alloc::{boxed::Box, format, vec, vec::Vec};
 
-use super::{reservation, scheduling::{refuse, take_turn}, share};
+use super::{
+    reservation,
+    scheduling::{refuse, take_turn},
+    share,
+};
 use crate::{
     Claim, ClaimEvent, ClaimId, Component, ComponentId, Failure, State, TaskId, TaskStatus, Workspace,
     decide::claim::INHERITED_LABELS,

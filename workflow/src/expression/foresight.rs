@@ -210,8 +210,8 @@ mod tests {
             (script("vars.n"), "vars: { n: 3 }", "?"),
             (format!("{{ steps: [{}] }}", script("inputs.v")), "", "a:1"),
             (format!("{{ foreach: {{ items: '[1]', as: v }}, steps: [{}] }}", script("v")), "", "?"),
-            ("{ use: t, with: { v: 't${{ inputs.v }}' } }".to_owned(), &template, "a:t1"),
-            ("{ use: t, with: { v: '${{ state(\"k\") }}' } }".to_owned(), &template, "?"),
+            ("{ id: u, uses: t, with: { v: 't${{ inputs.v }}' } }".to_owned(), &template, "a:t1"),
+            ("{ id: u, uses: t, with: { v: '${{ state(\"k\") }}' } }".to_owned(), &template, "?"),
             ("{ run: x, image: b }".to_owned(), &format!("finally: [{}]", script("inputs.v")), "b a:1"),
         ] {
             assert_eq!(images(&steps, rest), expected, "{steps}");

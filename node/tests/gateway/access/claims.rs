@@ -54,7 +54,7 @@ async fn the_credential_of_a_claim_takes_no_other_job_and_ends_with_its_claim() 
     }
     let as_pool =
         worker.call(Method::PUT, &format!("/components/{own}"), &registration("orc.pool", "true")).await;
-    assert_eq!(as_pool.status, 403, "{}", as_pool.text);
+    assert_eq!(as_pool.ok(200)["labels"].get("orc.pool"), None);
     for path in ["pool/claims".to_owned(), "pool/poll".to_owned(), format!("{other}/poll")] {
         worker.post(&format!("/components/{path}"), "{}").await.problem(403, "FORBIDDEN");
     }
@@ -84,7 +84,7 @@ async fn the_credential_of_a_claim_takes_no_other_job_and_ends_with_its_claim() 
 async fn a_claim_names_the_containers_of_all_steps_of_its_job() {
     let cluster = Secured::start(1).await;
     let (admin, pool) = (cluster.admin(0), connect_pool(&cluster).await);
-    admin.call(Method::PUT, "/secrets/PASSWORD", r#"{"value":"a long password","workflows":["*"]}"#).await;
+    admin.call(Method::PUT, "/secrets/PASSWORD", r#"{"value":"a long password"}"#).await.ok(200);
     let services = json!({
         "db": { "image": "postgres", "env": { "PASSWORD": "${{ secrets.PASSWORD }}" } },
         "late": { "image": "${{ steps.first.outputs.image }}" },
@@ -95,7 +95,9 @@ async fn a_claim_names_the_containers_of_all_steps_of_its_job() {
         { "id": "test", "run": "true", "image": "rust", "services": services },
     ]);
     let inputs = json!({ "node": { "type": "string", "default": "26" } });
-    start_run(&admin, json!({ "name": "W", "workspace": true, "inputs": inputs, "steps": steps })).await;
+    let file =
+        json!({ "name": "W", "workspace": true, "secrets": ["PASSWORD"], "inputs": inputs, "steps": steps });
+    start_run(&admin, file).await;
 
     let claim = claims(&pool, 1).await.remove(0);
     let job = &claim["job"];
