@@ -36,6 +36,8 @@ open_enum! {
         Live => "live",
         /// The worker has ended, or cannot start this time. An unfinished job gets a new claim.
         Ended => "ended",
+        /// The pool no longer sees the worker, but it may still run. Unlike `ended`, this releases no deployment.
+        Vanished => "vanished",
         /// No worker can ever start for this job, so its waiting steps fail.
         Refused => "refused",
     }
@@ -52,7 +54,7 @@ pub struct ClaimReport {
     /// Why the worker waits, has ended or was refused. The cluster keeps the first 1,000 bytes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
-    /// The containers beside the worker that have a fault, by name. At most 64.
+    /// The containers beside the worker that have a fault, by name. The cluster keeps the first 64.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub faults: BTreeMap<String, ContainerFault>,
 }

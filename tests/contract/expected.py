@@ -57,7 +57,7 @@ INVALID_BODIES = [
     ("only a step asks", "POST /tasks/{id}/questions", "only the task of a step"),
     ("an entry must fit its kind", "POST /tasks/{id}/journal", "the entry (is no valid|needs a key|has an unknown)|^a write (has at most|needs entries)"),
     ("the latest version stays usable", "POST /workflows/.+/retire", "can be retired"),
-    ("an id has its own syntax", "POST /components/{id}/claims", "each key is the id of a claim|a `state` is|at most 64 faults"),
+    ("an id has its own syntax", "POST /components/{id}/claims", "each key is the id of a claim|a `state` is"),
     ("a batch needs a filter", "POST /batches", "^an empty filter"),
     ("a budget must belong to the task", "POST /tasks/{id}/questions", "has no such budget"),
     ("a calendar has its own syntax", SCHEDULES, "is not a (cron pattern|time zone)|never occurs"),

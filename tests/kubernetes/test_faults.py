@@ -6,6 +6,7 @@ import re
 import time
 from collections import Counter
 from collections.abc import Callable
+from contextlib import suppress
 from itertools import cycle
 from typing import Any
 
@@ -14,6 +15,7 @@ import pool
 from chart import Release
 from cluster import ADDRESS, MACHINES, PATIENCE, Manifest
 from orc_cluster import NODES
+from processes import Failed
 
 COMMIT_COUNT = 100 if pool.IS_FULL else 12
 PAUSE_S = 4
@@ -105,6 +107,7 @@ def disturb_until_ended(release: Release) -> list[Any]:
     deadline = time.monotonic() + PATIENCE + 10 * COMMIT_COUNT
     for name in cycle(faults):
         time.sleep(PAUSE_S)
+        release_deployments(release)
         runs = pool.runs_of_repository(release)
         if len(done) == len(faults) and sum(bool(run["endedAt"]) for run in runs) == COMMIT_COUNT:
             break
@@ -113,3 +116,13 @@ def disturb_until_ended(release: Release) -> list[Any]:
         done[name] += 1
     print(f"faults: {dict(done)}")
     return runs
+
+
+def release_deployments(release: Release) -> None:
+    """Acts as the person for whom a deployment waits after its pod has disappeared. The kubelets here are never cut off."""
+    with suppress(Failed):  # The cluster may have no leader.
+        components = release.read("component", "list")["items"]
+        pods = {pod["metadata"]["name"] for pod in release.kubernetes.pods(release.jobs_namespace)}
+        for one in components:
+            if one["status"] == "disconnected" and one["running"] and one["id"] not in pods:
+                release.orc("component", "deregister", one["id"])

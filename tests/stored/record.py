@@ -127,7 +127,7 @@ def main(folder: Path) -> None:
         moves = "/events?types=workflow.workspaceMoved"
         until("the workspace leaves its disk", lambda: call("GET", moves)["items"], within=120)
         until("the worker is absent", lambda: call("GET", "/events?types=task.workerAbsent")["items"], within=120)
-        recorded = leave_work_and_read([*ended, journal], started) | {"absent": absent}
+        recorded = leave_work_and_read([*ended, journal, leave_claim()], started) | {"absent": absent}
         cluster.orc("cluster", "backup", folder / "backup")
         cluster.nodes[0].stop()
         (cluster.folder / "token").write_text(str(cluster.admin_token))
@@ -272,6 +272,18 @@ def leave_deployment() -> str:
     call("POST", f"/tasks/{task['taskId']}/fail?unfit=beforeStart", report)
     take()
     return run
+
+
+def leave_claim() -> str:
+    """Acts as a pool whose worker finds no room. Returns the path of its claim."""
+    call("PUT", "/components/pool", {"capabilities": ["pod"], "labels": {"orc.pool": "true"}})
+    call("POST", "/components/pool/poll", {"wait": 0})
+    schedule("claimed", "pod")
+    [claim] = until("a claim", lambda: call("POST", "/components/pool/claims", {"wait": 1000})["items"])
+    faults = {"service-1": {"kind": "exited", "message": "exit code 1", "exits": 2}}
+    report = {"state": "live", "message": "no machine has room", "faults": faults}
+    call("POST", "/components/pool/claims", {"reports": {claim["id"]: report}})
+    return f"/components/{claim['id']}/claim"
 
 
 def start_deployment(clone: Path) -> dict[str, str]:

@@ -34,7 +34,7 @@
 //! A's script ends at 25 s. A connects at 60 s and names the attempt, which is at work again. A reports, the step
 //! completes, and commit 2 deploys.
 
-use alloc::{format, vec, vec::Vec};
+use alloc::{format, string::String, vec, vec::Vec};
 use core::time::Duration;
 
 use crate::{
@@ -304,7 +304,20 @@ pub(super) fn lose_all(
         .collect()
 }
 
+/// Marks the attempts of a component as lost, and passes on why it has ended.
+pub(super) fn lose_with_reason(state: &State, id: &ComponentId, reason: &str) -> Vec<Event> {
+    let aside = if reason.is_empty() { String::new() } else { format!(" ({reason})") };
+    state
+        .attempts_on(id)
+        .flat_map(|task| lose_saying(state, task, Interruption::WorkerLeft, &aside))
+        .collect()
+}
+
 fn lose(state: &State, task: &Task, cause: Interruption) -> Vec<Event> {
+    lose_saying(state, task, cause, "")
+}
+
+fn lose_saying(state: &State, task: &Task, cause: Interruption, aside: &str) -> Vec<Event> {
     // An absent attempt may have ended in time. Only its second disappearance after a deadline counts as a timeout.
     if let Some(overdue) = task.overdue.as_ref().filter(|_| task.absence.is_none() || task.lost > 0) {
         return task::timed_out(state, task, &overdue.failure);
@@ -315,9 +328,9 @@ fn lose(state: &State, task: &Task, cause: Interruption) -> Vec<Event> {
              by a crash or by using too much memory",
             task.interruption_count(cause)
         ),
-        false => "the component that ran it went away".into(),
+        false => format!("the component that ran it went away{aside}"),
     };
-    no_verdict::broken_off(state, task, &Failure::new("COMPONENT_LOST", message), cause)
+    no_verdict::broken_off(state, task, &Failure::new("COMPONENT_LOST", message), cause, aside)
 }
 
 impl State {

@@ -3,7 +3,7 @@
 use alloc::{borrow::Cow, collections::BTreeMap, format, vec, vec::Vec};
 use core::time::Duration;
 
-use super::{Decided, task};
+use super::{Decided, absence, task};
 use crate::{
     ClaimEvent, ClaimId, ClaimReport, ClaimState, Component, ComponentId, Event, Failure, OpenSession,
     RegisterComponent, Rejection, RuleChange, State, StepOutcome, Task, USER_LABEL,
@@ -81,13 +81,14 @@ pub(super) fn report(
         let claim = worker.id.clone();
         match reports.get(&claim).filter(|report| state.is_claim_report_due(worker, report)) {
             _ if state.is_claim_needless(worker) => events.push(Event::ComponentDeregistered(claim)),
-            Some(report) if report.state == ClaimState::Live => {
+            Some(report) if !state.ends_claim(worker, report) => {
                 events.push(ClaimEvent::Reported { claim, report: report.clone() }.into());
             }
             Some(report) => {
                 events.extend(
                     state.claimed_tasks(worker).flat_map(|task| not_begun(state, worker, task, report)),
                 );
+                events.extend(absence::lose_with_reason(state, &claim, &report.message));
                 events.push(Event::ComponentDeregistered(claim));
             }
             None => {}

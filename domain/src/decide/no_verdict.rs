@@ -60,7 +60,7 @@ pub(super) fn reported(state: &State, task: &Task, report: &FailureReport) -> Op
 fn unfit(state: &State, task: &Task, report: &FailureReport, when: Unfit) -> Option<Vec<Event>> {
     let (failure, cause) = (&report.failure, Interruption::Reported(NoVerdict::Unfit(when)));
     match when {
-        Unfit::Halfway => Some(broken_off(state, task, failure, cause)),
+        Unfit::Halfway => Some(broken_off(state, task, failure, cause, "")),
         Unfit::BeforeStart => {
             let pause = UNFIT_PAUSE * (withdrawn_count(state, task, cause) + 1);
             let withdrawn = withdraw(state, task, failure, cause, pause);
@@ -123,15 +123,21 @@ fn wait_for_wake(state: &State, task: &Task, report: &FailureReport) -> Option<V
     })
 }
 
-/// Ends an attempt that was stopped halfway, through no fault of its own.
-pub(super) fn broken_off(state: &State, task: &Task, why: &Failure, cause: Interruption) -> Vec<Event> {
+/// Ends an attempt that was stopped halfway, through no fault of its own. `aside` follows the words about its worker.
+pub(super) fn broken_off(
+    state: &State,
+    task: &Task,
+    why: &Failure,
+    cause: Interruption,
+    aside: &str,
+) -> Vec<Event> {
     if let Some(events) = job::seal::ended(task, Some(why)) {
         return events;
     }
     let is_unfit = cause == UNFIT_HALFWAY;
     let (pause, fault) =
         if is_unfit { (UNFIT_PAUSE, "ran out of disk space") } else { (Duration::ZERO, "went away") };
-    let fault = worker_fault(task, fault);
+    let fault = worker_fault(task, fault) + aside;
     let is_unknown = state.has(RuleChange::EffectsAreNotRepeated)
         && task.repeated_step().is_none()
         && state.has_effects(task)

@@ -385,7 +385,7 @@ pub(super) fn timed_out(state: &State, task: &Task, failure: &Failure) -> Vec<Ev
         task.overdue.is_some() && task.total_deadline().is_some_and(|at| at <= state.meta.now);
     match &*failure.code {
         code if code == TOTAL_TIMEOUT || is_out_of_time => attempt_failed(state, task, failure, None),
-        DRAIN_TIMEOUT => no_verdict::broken_off(state, task, failure, Interruption::WorkerLeft),
+        DRAIN_TIMEOUT => no_verdict::broken_off(state, task, failure, Interruption::WorkerLeft, ""),
         code => job::repeated(state, task, Err(failure)).unwrap_or_else(|| {
             attempt_failed(state, task, failure, may_retry(state, task, code).then(|| pause(task)))
         }),

@@ -25,7 +25,10 @@ pub(super) fn before(state: &mut State, event: &Event) {
         super::attempt::date_back_absence_of_disk(state, event);
     }
     match event {
-        Event::ComponentDeregistered(component) => claim::release_tasks(state, component),
+        Event::ComponentDeregistered(component) => {
+            claim::release_tasks(state, component);
+            end_absence_of_claim(state, component);
+        }
         Event::TaskAssigned { task, component, .. } => {
             let is_plain =
                 |task: &Task| task.placement.is_none() && task.share.is_none() && state.scheduler.is_empty();
@@ -106,7 +109,10 @@ pub(super) fn after(state: &mut State, event: &Event) {
     }
     while let Some(disk) = state.indexes.scheduler.disks.unsettled.first().cloned() {
         let begins = !state.indexes.scheduler.disks.absences.contains_key(&disk);
-        let until = state.meta.now + Workspace::absence_max(state.config());
+        let until = match has_ended_with_claim(state, &disk) {
+            true => state.meta.now,
+            false => state.meta.now + Workspace::absence_max(state.config()),
+        };
         set_row(state, SchedulerRow::Absence(disk, until), begins);
     }
 }
@@ -124,6 +130,24 @@ fn name_workflow(state: &mut State, id: TaskId) {
         .any(|worker| worker.serves_workflow(workflow.as_ref()));
     if is_served {
         state.change_task(&id, |task| task.workflow = workflow);
+    }
+}
+
+fn has_ended_with_claim(state: &State, disk: &Text) -> bool {
+    let first = state.indexes.scheduler.disks.queued.get(disk).and_then(|tasks| tasks.first());
+    let workspace = first.and_then(|id| state.workspace_of(state.tasks.get(id)?));
+    let worker = workspace.filter(|row| row.is_on_claim).and_then(|row| row.worker.as_ref());
+    worker.is_some_and(|worker| !state.components.contains(worker))
+}
+
+/// The worker of a claim never returns, so the tasks of its disk do not wait for it.
+fn end_absence_of_claim(state: &mut State, component: &ComponentId) {
+    let worker = state.components.get(component).filter(|worker| worker.claim.is_some());
+    let disk = worker.and_then(|worker| worker.labels.get(DISK_LABEL));
+    if let Some(disk) =
+        disk.filter(|disk| state.indexes.scheduler.disks.absences.contains_key(*disk)).cloned()
+    {
+        set_row(state, SchedulerRow::Absence(disk, state.meta.now), true);
     }
 }
 

@@ -17,6 +17,7 @@
 //! - A task takes its turn when it is claimed. No attempt begins before the worker connects, so no `timeout` runs.
 //!
 //! The rules assume that a pool reports a worker as ended only if it cannot act any more. A live session refutes that.
+//! A worker that has only *vanished* keeps its claim while it has an exclusive attempt, like any silent worker.
 //!
 //! Example: `build` is queued, and a pool has a free slot, so `job-5f3` appears. The pool reports "no machine has room",
 //! and later the worker connects as `job-5f3`. It gets `build` and `test`, and exits. The next report frees the slot.
@@ -78,6 +79,8 @@ pub enum ClaimState {
     Ended,
     /// No worker can ever start for this job.
     Refused,
+    /// The pool no longer sees the worker, but it may still run.
+    Vanished,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -52,6 +52,8 @@ pub struct Workspace {
     pub job: Option<Box<JobRecord>>,
     /// The name in the definition, if this is the separate workspace of an environment with its own workers.
     pub declared_name: Option<Text>,
+    /// Whether `worker` is that of a claim, whose disk ends with it.
+    pub is_on_claim: bool,
 }
 
 layout! {
@@ -60,6 +62,7 @@ layout! {
     4 since V5: checkpoint;
     5 since V6: job;
     6 since V6: declared_name;
+    7 since V7: is_on_claim;
 }
 
 impl Workspace {
@@ -88,6 +91,7 @@ impl Workspace {
             checkpoint: None,
             job: None,
             declared_name: None,
+            is_on_claim: false,
         }
     }
 

@@ -61,12 +61,18 @@ impl State {
     /// Whether the report would change the state. An equal one only renews a claim that is about to expire.
     pub fn is_claim_report_due(&self, worker: &Component, report: &ClaimReport) -> bool {
         let renewal = worker.idle_since.map(|since| since + Workspace::absence_max(self.config()) / 3);
+        let is_new = worker.claim.as_ref().is_some_and(|claim| claim.report.as_ref() != Some(report));
         match report.state {
-            ClaimState::Ended | ClaimState::Refused => worker.live_session().is_none(),
-            ClaimState::Live => {
-                worker.claim.as_ref().is_some_and(|claim| claim.report.as_ref() != Some(report))
-                    || renewal.is_some_and(|at| at <= self.meta.now)
-            }
+            ClaimState::Live => is_new || renewal.is_some_and(|at| at <= self.meta.now),
+            _ => worker.live_session().is_none() && (is_new || self.ends_claim(worker, report)),
+        }
+    }
+
+    pub(crate) fn ends_claim(&self, worker: &Component, report: &ClaimReport) -> bool {
+        match report.state {
+            ClaimState::Live => false,
+            ClaimState::Ended | ClaimState::Refused => true,
+            ClaimState::Vanished => !self.attempts_on(&worker.id).any(|task| self.is_exclusive(task)),
         }
     }
 }

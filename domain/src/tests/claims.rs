@@ -255,6 +255,37 @@ fn a_job_starts_again_under_a_new_claim_but_only_once_its_worker_is_gone() {
 }
 
 #[test]
+fn a_deployment_whose_pod_has_only_vanished_waits_for_a_certain_end() {
+    let mut cluster = with_pool(1);
+    let mut deploy = shared(&[]);
+    (deploy.options.has_effects, deploy.retry.limit, deploy.retry.lost_max) = (true, 1, 0);
+    cluster.start_run(1, vec![deploy]);
+    let claim = cluster.start_worker(step_task(1, 0));
+    cluster.ok(Command::EndNodeSessions { node: NodeId(1), except: vec![SessionId(Uuid::from_u128(1))] });
+    for _ in 0..10 {
+        cluster.ok(reporting(&claim, ClaimState::Vanished, "not listed"));
+        cluster.pass(25 * SECOND);
+    }
+    assert_eq!(placed(&cluster, 1, 0).map(|(worker, _)| worker), Some(claim.as_str()));
+    cluster.ok(reporting(&claim, ClaimState::Ended, "it was evicted"));
+    let error = cluster.run(1).error.as_ref().unwrap();
+    assert_eq!(&*error.code, "OUTCOME_UNKNOWN");
+    assert!(error.message.contains("went away (it was evicted) during the step"), "{error:?}");
+}
+
+#[test]
+fn a_job_without_effects_does_not_wait_for_a_pod_that_has_vanished() {
+    let mut cluster = with_pool(1);
+    cluster.start_run(1, vec![shared(&[]), shared(&[0])]);
+    let claim = cluster.start_worker(step_task(1, 0));
+    cluster.complete(step_task(1, 0), "1");
+    cluster.ok(Command::EndNodeSessions { node: NodeId(1), except: vec![SessionId(Uuid::from_u128(1))] });
+    cluster.ok(reporting(&claim, ClaimState::Vanished, "not listed"));
+    cluster.pass(10 * SECOND);
+    assert_eq!((code(&cluster, 1), cluster.claims()), ("WORKSPACE_LOST", vec![]));
+}
+
+#[test]
 fn a_worker_that_a_pause_has_left_idle_is_no_failed_start() {
     let mut cluster = with_pool(1);
     cluster.start_run(1, vec![shared(&[])]);

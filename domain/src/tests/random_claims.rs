@@ -78,6 +78,7 @@ fn of_claim(rng: &mut Rng, state: &State, next: u128) -> Option<Command> {
         (1 | 2, _) => {
             reporting(id, if rng.chance(80) { ClaimState::Ended } else { ClaimState::Refused }, "gone")
         }
+        (3, None) => reporting(id, ClaimState::Vanished, "not listed"),
         (_, None) if worker.capabilities.is_empty() => worker_registration(id),
         (3..8, Some(session)) => {
             let end = if rng.chance(50) { SessionEnd::Lost } else { SessionEnd::Closed };

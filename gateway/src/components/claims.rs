@@ -94,15 +94,19 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
 }
 
 impl Gateway {
-    /// A fault can quote the output of a service. It gets the same treatment as the log of the claim's task.
+    /// A report can quote the output of a container. It gets the same treatment as the log of the claim's task.
     async fn without_secrets(&self, mut body: ReportClaims) -> Result<ReportClaims, Refusal> {
-        for (id, report) in body.reports.iter_mut().filter(|(_, report)| !report.faults.is_empty()) {
+        let may_quote = |report: &pools::ClaimReport| {
+            report.state != pools::ClaimState::Live || !report.faults.is_empty()
+        };
+        for (id, report) in body.reports.iter_mut().filter(|(_, report)| may_quote(report)) {
             let Some(worker) = id.parse().ok().and_then(|id| self.cluster.component(&id)) else { continue };
             let task = self.cluster.inspect(move |state: &State| {
                 let running = state.running().get(&worker.id).and_then(|tasks| tasks.first().copied());
                 running.or_else(|| state.claimed_tasks(&worker).next().map(|task| task.id))
             });
             let redaction = self.secrets.redaction(task.await?);
+            report.message = redaction.text(std::mem::take(&mut report.message));
             for fault in report.faults.values_mut() {
                 fault.message = redaction.text(std::mem::take(&mut fault.message));
             }
@@ -132,15 +136,14 @@ fn read_reports(body: ReportClaims) -> Result<Reports, Refusal> {
         let state = match report.state {
             pools::ClaimState::Live => ClaimState::Live,
             pools::ClaimState::Ended => ClaimState::Ended,
+            pools::ClaimState::Vanished => ClaimState::Vanished,
             pools::ClaimState::Refused => ClaimState::Refused,
             pools::ClaimState::Unknown(_) => {
-                return Err(invalid("a `state` is `live`, `ended` or `refused`"));
+                return Err(invalid("a `state` is `live`, `ended`, `vanished` or `refused`"));
             }
         };
-        if report.faults.len() > FAULTS_MAX {
-            return Err(invalid(&format!("a report has at most {FAULTS_MAX} faults")));
-        }
-        let faults = report.faults.iter().map(|(name, fault)| {
+        // A refusal would also stop the reports about all other claims.
+        let faults = report.faults.iter().take(FAULTS_MAX).map(|(name, fault)| {
             let (kind, message) = (cut(fault.kind.as_str()), cut(&fault.message));
             (cut(name), ContainerFault { kind, message, exits: fault.exits })
         });
@@ -153,9 +156,11 @@ fn read_reports(body: ReportClaims) -> Result<Reports, Refusal> {
 fn view(worker: &Component) -> pools::Claim {
     let (mut view, claim) = (pools::Claim::default(), worker.claim.as_deref());
     (view.id, view.has_worker) = (worker.id.to_string(), claim.is_some_and(|claim| claim.has_worker));
-    // Any other report has ended its claim.
     view.report = claim.and_then(|claim| claim.report.as_ref()).map(|report| {
-        let mut shown = pools::ClaimReport::new(pools::ClaimState::Live, &*report.message);
+        // Any other report has ended its claim.
+        let is_live = report.state == ClaimState::Live;
+        let state = if is_live { pools::ClaimState::Live } else { pools::ClaimState::Vanished };
+        let mut shown = pools::ClaimReport::new(state, &*report.message);
         shown.faults.extend(report.faults.iter().map(|(name, fault)| {
             (
                 name.to_string(),

@@ -84,6 +84,7 @@ fn workspace() -> Workspace {
         expires_at: Some(Timestamp(7)),
         used_within: vec![(0, 2)],
         declared_name: None,
+        is_on_claim: false,
         checkpoint: None,
         job: None,
     }

@@ -283,6 +283,7 @@ fn remedy(waiting: &WaitingFor, action: &str) -> String {
             Some(until) => format!("start {on} again before {until}, when the workspace counts as lost"),
             None => format!("start {on} again, or the workspace will be lost"),
         },
+        "claim" => format!("it starts when {on} connects; if that takes long, look at the pod of this name"),
         "rateLimit" => match waiting.until {
             Some(until) => format!("the limit lets the next task start at {until}"),
             None => "it goes on by itself".to_owned(),
