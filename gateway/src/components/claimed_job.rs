@@ -17,7 +17,7 @@ impl Gateway {
             let task = state.claimed_tasks(&own).next()?;
             Some((task.clone(), state.steps_of_job(task)))
         };
-        let Some(((task, mut others), claim)) = self.cluster.inspect(read).await?.zip(worker.claim.as_ref())
+        let Some(((task, steps), claim)) = self.cluster.inspect(read).await?.zip(worker.claim.as_ref())
         else {
             return Ok(None);
         };
@@ -36,9 +36,9 @@ impl Gateway {
         job.is_confined = run.origin.repository_file().is_some_and(|git| {
             git.is_fork() || (git.tests_agent_commit && git.event == orc_domain::GitEvent::PullRequest)
         });
-        others.remove(&(run.block, place));
-        for step in
-            [containers_of_task(config, &task.payload, run)].into_iter().chain(foresee(&family, &others))
+        for step in [containers_of_task(config, &task.payload, run)]
+            .into_iter()
+            .chain(foresee(&family, place, &steps))
         {
             self.add_containers(&mut job, &task, step).await;
         }
@@ -77,7 +77,7 @@ impl Gateway {
             "it depends on a value that is not known when the job begins, such as the result of a step";
         let filled = service.filled.as_ref().ok_or(unknown)?;
         let Some(run) = &service.run else {
-            let early = "it uses a secret of a deployment that had not begun when the job began";
+            let early = "it uses a secret, and would have started with the job, before a condition or a person had allowed its step";
             return if service.written.as_str().contains("secrets.") {
                 Err(early.to_owned())
             } else {

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use orc_api::abilities::{Ability, CONTAINER, JOB, MASKS, SCRIPT, SEAL, SERVICE_CONTAINERS, SERVICES, SETUP};
+use orc_api::abilities::{
+    Ability, CONTAINER, DISK, JOB, MASKS, SCRIPT, SEAL, SERVICE_CONTAINERS, SERVICES, SETUP,
+};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -18,7 +20,7 @@ async fn connect_pool(cluster: &Secured) -> NodeClient {
 }
 
 fn registration(label: &str, value: &str) -> String {
-    let abilities = [SETUP, SCRIPT, MASKS, JOB, SEAL, CONTAINER, SERVICES, SERVICE_CONTAINERS];
+    let abilities = [SETUP, DISK, SCRIPT, MASKS, JOB, SEAL, CONTAINER, SERVICES, SERVICE_CONTAINERS];
     let mut labels = BTreeMap::from(abilities.map(Ability::pair));
     labels.insert(label.to_owned(), value.to_owned());
     json!({ "capabilities": ["run"], "slots": 4, "labels": labels }).to_string()
@@ -81,10 +83,26 @@ async fn the_credential_of_a_claim_takes_no_other_job_and_ends_with_its_claim() 
 }
 
 #[tokio::test]
+async fn a_claim_has_the_images_of_the_items_that_share_its_workspace() {
+    let cluster = Secured::start(1).await;
+    let (admin, pool) = (cluster.admin(0), connect_pool(&cluster).await);
+    let step =
+        json!({ "id": "test", "matrix": { "n": [24, 26] }, "run": "true", "image": "node:${{ matrix.n }}" });
+    let mut shared = step.clone();
+    shared["workspace"] = "default".into();
+    start_run(&admin, json!({ "name": "Shared", "workspace": true, "steps": [shared] })).await;
+    claims(&pool, 1).await;
+    start_run(&admin, json!({ "name": "Separate", "steps": [step] })).await;
+    let count = |claim: &Value| claim["job"]["containers"].as_array().map_or(0, Vec::len);
+    assert_eq!(Vec::from_iter(claims(&pool, 3).await.iter().map(count)), [2, 1, 1]);
+}
+
+#[tokio::test]
 async fn a_claim_names_the_containers_of_all_steps_of_its_job() {
     let cluster = Secured::start(1).await;
     let (admin, pool) = (cluster.admin(0), connect_pool(&cluster).await);
-    admin.call(Method::PUT, "/secrets/PASSWORD", r#"{"value":"a long password"}"#).await.ok(200);
+    let stored = admin.call(Method::PUT, "/secrets/PASSWORD", r#"{"value":"a long password"}"#).await;
+    assert!(stored.status < 300, "{}", stored.text);
     let services = json!({
         "db": { "image": "postgres", "env": { "PASSWORD": "${{ secrets.PASSWORD }}" } },
         "late": { "image": "${{ steps.first.outputs.image }}" },
@@ -93,6 +111,7 @@ async fn a_claim_names_the_containers_of_all_steps_of_its_job() {
         { "id": "first", "run": "true", "image": "node:${{ inputs.node }}" },
         { "id": "plain", "run": "true" },
         { "id": "test", "run": "true", "image": "rust", "services": services },
+        { "id": "skipped", "if": "inputs.node == '24'", "run": "true", "image": "old" },
     ]);
     let inputs = json!({ "node": { "type": "string", "default": "26" } });
     let file =
