@@ -16,8 +16,8 @@ pub use shown::{Pipeline, Shown, digest};
 const REFUSED_PATIENCE: Duration = Duration::from_secs(5 * 60);
 const DENIED_PATIENCE: Duration = Duration::from_secs(7 * 24 * 3600);
 /// These failures say nothing about the commit, so the host shows an error instead of a failed test.
-const NO_VERDICT_CODES: [&str; 4] =
-    ["OUTCOME_UNKNOWN", "WORKER_UNFIT", "WORKSPACE_CHANGED", "WORKSPACE_LOST"];
+pub const NO_VERDICT_CODES: [&str; 6] =
+    ["OUTCOME_UNKNOWN", "POOL_REFUSED", "POOL_UNFIT", "WORKER_UNFIT", "WORKSPACE_CHANGED", "WORKSPACE_LOST"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

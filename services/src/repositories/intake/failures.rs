@@ -7,6 +7,7 @@ use orc_domain::{
     DeliveryVia, Facet, GitEvent, HeadChange, IntakeCommand, PendingDelivery, RefChange, Run, RunId,
     RunStatus, Text,
 };
+use orc_internal::commit_status::NO_VERDICT_CODES;
 use orc_internal::git_host::SentState;
 use orc_raft::{
     error::ReadError,
@@ -95,7 +96,10 @@ impl Turn<'_> {
 
 fn is_broken(run: &Run) -> bool {
     matches!(run.status, RunStatus::Failed | RunStatus::TimedOut)
-        && run.error.as_ref().is_none_or(|error| !NO_VERDICT.contains(&&*error.code))
+        && run
+            .error
+            .as_ref()
+            .is_none_or(|error| !NO_VERDICT.iter().chain(&NO_VERDICT_CODES).any(|code| *code == &*error.code))
 }
 
 /// The value of `trigger.failure`.
