@@ -2,8 +2,9 @@
 //! of a new cluster from such a file, and works offline.
 
 use std::{
+    error::Error,
     fs::File as StdFile,
-    io::{IsTerminal, Write},
+    io::{ErrorKind, IsTerminal, Write},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -19,7 +20,7 @@ use tokio::{fs::File, io::AsyncWriteExt};
 
 use super::{backup_files, backup_series};
 use crate::{
-    BackupSummary, Failure, Global, NodeProcess, Out, RestoredFolder,
+    BackupSummary, Failure, Global, NodeError, NodeProcess, Out, RestoredFolder,
     args::values::{counted, read_text},
     confirm::confirm,
     connect::client,
@@ -29,6 +30,7 @@ use crate::{
 
 /// How long to wait for the list of secrets, which needs a leader.
 const SECRETS_TIMEOUT: Duration = Duration::from_secs(2);
+const EXIT_DISK_FULL: u8 = 74;
 
 #[derive(Debug, Args)]
 pub struct BackupArgs {
@@ -47,8 +49,8 @@ pub struct BackupArgs {
 
 #[derive(Debug, Clone, Args)]
 pub struct RestoreArgs {
-    /// File or folder written by `orc cluster backup`; - is stdin. Of a folder with several backups, the newest
-    /// complete one is restored
+    /// File or folder written by `orc cluster backup`; - is stdin. Of a folder with several backups, the one with
+    /// the newest state is restored
     pub file: PathBuf,
     /// Data folder to create; an existing folder must be empty
     #[arg(long, value_name = "DIR")]
@@ -56,7 +58,7 @@ pub struct RestoreArgs {
     /// Number of the node that will use the data folder
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=u64::from(u32::MAX)))]
     pub node_id: u64,
-    /// The cluster.pem of the backup's time, which is checked and copied into the folder
+    /// The old cluster's cluster.pem, which is checked and copied into the folder
     #[arg(long, value_name = "FILE")]
     pub cluster_key: Option<PathBuf>,
     /// Restores a folder although some of its artifacts, caches or logs are missing or damaged
@@ -208,7 +210,7 @@ pub(super) async fn write(
 ) -> Result<BackupSummary, Failure> {
     let mut backup = if is_stale { cluster.backup_stale().await? } else { cluster.backup().await? };
     let part = PartialFile::beside(file);
-    let file_error = |error: std::io::Error| Failure::file(&part.0, &error);
+    let file_error = |error: std::io::Error| folder_failure(&part.0, &error);
     // A backup contains payloads, so only its owner may read it.
     let created = File::options().write(true).create_new(true).mode(0o600).open(&part.0).await;
     let mut to = created.map_err(file_error)?;
@@ -228,6 +230,25 @@ pub(super) async fn write(
     let synced = StdFile::open(folder).and_then(|folder| folder.sync_all());
     synced.map_err(|error| Failure::file(folder, &error))?;
     Ok(backup)
+}
+
+/// Like [`Failure::file`], but a full disk is no mistake in the command line.
+pub(super) fn folder_failure(path: &Path, error: &std::io::Error) -> Failure {
+    if !is_lack_of_space(error) {
+        return Failure::file(path, error);
+    }
+    let error = Box::new(std::io::Error::new(error.kind(), format!("{}: {error}", path.display())));
+    Failure::Node(NodeError { subject: "BACKUP", exit_code: EXIT_DISK_FULL, error })
+}
+
+pub(super) fn is_disk_full(failure: &Failure) -> bool {
+    let Failure::Node(error) = failure else { return false };
+    std::iter::successors(error.source(), |error| Error::source(*error))
+        .any(|error| error.downcast_ref::<std::io::Error>().is_some_and(is_lack_of_space))
+}
+
+fn is_lack_of_space(error: &std::io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
 /// Creates the progress bar, which is hidden if stderr is not a terminal.
@@ -360,4 +381,17 @@ pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Failure> {
     tokio::task::spawn_blocking(work).await.map_err(|error| Failure::Unexpected(error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_disk_is_no_usage_error() {
+        let failure = |kind: ErrorKind| folder_failure(Path::new("backups"), &kind.into());
+        assert!(is_disk_full(&failure(ErrorKind::StorageFull)));
+        assert!(is_disk_full(&failure(ErrorKind::QuotaExceeded)));
+        assert!(matches!(failure(ErrorKind::NotFound), Failure::Usage(_)));
+    }
 }

@@ -17,7 +17,7 @@ use serde::Serialize;
 use tokio::{fs, io::AsyncWriteExt};
 
 use super::{
-    backup::{self, BackupArgs, blocking},
+    backup::{self, BackupArgs, blocking, folder_failure, is_disk_full},
     backup_series::{COPIES, MANIFEST, Name, STATE, Series, remove_all_but},
 };
 use crate::{
@@ -83,19 +83,39 @@ pub(super) async fn run(
         )));
     }
     let series = Series::open(&args.file)?;
-    let (folder, earlier) = (series.unfinished(), series.earlier_copies()?);
-    let saver = Saver { cluster, node, folder, earlier, saved: RefCell::default(), failures: Cell::new(0) };
-    let manifest = tokio::select! {
-        saved = saver.save(global, out, args.stale) => saved?,
+    let keep = args.keep.map(|keep| keep as usize);
+    // A lower --keep makes room for this backup. A stale state may be older than the backups that would go.
+    let mut deleted = match keep.filter(|_| !args.stale) {
+        Some(keep) => series.prune_surplus(&cluster.status().await?.cluster_id, keep)?,
+        None => Vec::new(),
+    };
+    let make = async {
+        let (folder, earlier) = (series.begin()?, series.earlier_copies()?);
+        let saver =
+            Saver { cluster, node, folder, earlier, saved: RefCell::default(), failures: Cell::new(0) };
+        let manifest = saver.save(global, out, args.stale).await?;
+        let name = Name::new(&manifest.summary, manifest.complete);
+        let json = serde_json::to_vec_pretty(&manifest).map_err(Failure::serialization)?;
+        Ok::<_, Failure>((series.finish(&name, &json)?, name, manifest))
+    };
+    let made = tokio::select! {
+        made = make => made,
         () = interrupted() => {
             note("interrupted: the next backup reuses the files that have arrived");
             return Err(Failure::Interrupted);
         }
     };
-    let name = Name::new(&manifest.summary, manifest.complete);
-    let folder =
-        series.finish(&name, &serde_json::to_vec_pretty(&manifest).map_err(Failure::serialization)?)?;
-    let deleted = args.keep.map(|keep| series.prune(&name, keep as usize)).transpose()?.unwrap_or_default();
+    let (folder, name, manifest) = match made {
+        Err(failure) if is_disk_full(&failure) => {
+            series.discard_unfinished()?;
+            let advice = "lower --keep, enlarge the volume, or delete the backups of earlier clusters";
+            return Err(failure.advise(advice.to_owned()));
+        }
+        made => made?,
+    };
+    if let Some(keep) = keep {
+        deleted.extend(series.prune(&name, keep)?);
+    }
     report(out, &Output { folder: &folder, deleted: &deleted, manifest: &manifest })
 }
 
@@ -202,17 +222,20 @@ impl Saver<'_> {
         Ok(lack)
     }
 
-    /// Takes the copy of an interrupted command, or links that of an earlier backup.
+    /// Takes the copy of an interrupted command, or that of an earlier backup.
     async fn reuse(&self, file: &Artifact, path: &Path) -> Result<bool, Failure> {
         if self.verify(file, path).await?.is_ok() {
             return Ok(true);
         }
         remove(path).await?;
         for source in self.earlier.iter().map(|folder| folder.join(file.blob().to_string())) {
-            if fs::hard_link(&source, path).await.is_ok() {
+            if link_or_copy(&source, path).await? {
                 let Err(error) = self.verify(file, path).await? else { return Ok(true) };
                 note(&format!("warning: {} of an earlier backup is damaged: {error}", source.display()));
-                break;
+                remove(path).await?;
+                if !file.is_lost() {
+                    break;
+                }
             }
         }
         Ok(false)
@@ -250,7 +273,7 @@ impl Saver<'_> {
         };
         // The path may be a link into an earlier backup, which must not be overwritten.
         remove(path).await?;
-        let failed = |error| Failure::file(path, &error);
+        let failed = |error| folder_failure(path, &error);
         let mut to =
             fs::File::options().write(true).create_new(true).mode(0o600).open(path).await.map_err(failed)?;
         loop {
@@ -266,6 +289,19 @@ impl Saver<'_> {
         let (node, file, path) = (self.node, file.clone(), path.to_owned());
         blocking(move || node.verify_copy(&path, &file)).await
     }
+}
+
+/// Some file systems have no hard links. Returns `false` if the source is missing or unreadable.
+async fn link_or_copy(source: &Path, path: &Path) -> Result<bool, Failure> {
+    if fs::hard_link(source, path).await.is_ok() {
+        return Ok(true);
+    }
+    let Err(error) = fs::copy(source, path).await else {
+        return Ok(true);
+    };
+    remove(path).await?;
+    let failure = folder_failure(path, &error);
+    if is_disk_full(&failure) { Err(failure) } else { Ok(false) }
 }
 
 async fn remove(path: &Path) -> Result<(), Failure> {

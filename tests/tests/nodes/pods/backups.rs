@@ -128,8 +128,7 @@ async fn a_backup_that_lacks_a_file_says_so_and_displaces_no_complete_one() -> R
         serde_json::from_str(&succeed(restore(&pods, &incomplete, &["--allow-missing", "-ojson"])?)?)?;
     ensure!(restored["artifactsNotIncluded"].as_u64() >= Some(1), "{restored}");
     pods.lose_volume(0)?;
-    let restored: Value = serde_json::from_str(&succeed(restore(&pods, "backups", &["-ojson"])?)?)?;
-    ensure!(restored["rev"].as_u64() < manifest["rev"].as_u64(), "the newest complete backup is restored");
+    fail(restore(&pods, "backups", &[])?, 2, &incomplete)?;
 
     // Once the cluster knows the loss, its backups are as complete as the cluster.
     succeed(pods.command(&["cluster", "remove", "node-1", "--force", "--yes"])?)?;
