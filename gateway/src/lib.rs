@@ -92,7 +92,7 @@ pub struct Gateway {
     sign_ins: Arc<SignIns>,
     batches: Batches,
     exports_traces: bool,
-    is_founder: bool,
+    holds_early_calls: bool,
     movable_clock: Option<cluster::time::MovableClock>,
     actors: OnceLock<Actors>,
     phase: tokio_watch::Sender<Phase>,
@@ -108,8 +108,8 @@ pub struct GatewaySettings {
     pub manual: Manual,
     /// Whether the node sends spans to an OTLP receiver while it leads.
     pub exports_traces: bool,
-    /// Whether this start of the node sets up a new cluster.
-    pub is_founder: bool,
+    /// Whether calls wait until the node is ready, because its cluster may still be new.
+    pub holds_early_calls: bool,
     /// Whether tests may move the time forward.
     pub has_movable_clock: bool,
 }
@@ -176,7 +176,7 @@ impl Gateway {
             repositories,
             batches: Batches::default(),
             exports_traces: settings.exports_traces,
-            is_founder: settings.is_founder,
+            holds_early_calls: settings.holds_early_calls,
             movable_clock: settings.has_movable_clock.then(Default::default),
             actors: OnceLock::new(),
             phase: tokio_watch::Sender::new(Phase::Starting),

@@ -30,6 +30,8 @@ pub struct Monitor {
     memory: watch::Receiver<Memory>,
     certificates: Option<Arc<Certificates>>,
     limits: Limits,
+    /// The setting `bootstrap-expect`.
+    expected_count: Option<usize>,
     reports: watch::Sender<Arc<Report>>,
     /// The state of the projection into PostgreSQL, while this node runs it.
     pub postgres: watch::Sender<Option<Check>>,
@@ -63,6 +65,7 @@ impl Monitor {
             memory,
             certificates,
             limits: Limits { sync: config.raft.election_min / 2, leader: config.raft.election_max * 3 },
+            expected_count: config.founding.expected_count,
             reports: watch::Sender::default(),
             postgres: watch::Sender::default(),
         })
@@ -145,6 +148,7 @@ impl Monitor {
             found.push(checks::heartbeats(&actors.heartbeats));
         }
         let replica = self.cluster.replica();
+        found.extend(self.expected_count.map(|expected| checks::voters(replica.voters().len(), expected)));
         if replica.leadership().borrow().is_leader {
             found.push(checks::nodes(&replica.silent_nodes(self.limits.leader), self.limits.leader));
         }

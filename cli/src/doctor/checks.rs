@@ -325,6 +325,7 @@ fn fix_of_health_check(name: &str) -> &'static str {
     match name {
         "diskSpace" => FIX_OF_DISK,
         "diskLatency" => "move the data folder to a faster disk, or raise the election timeouts",
+        "voters" => "orc cluster status shows which voters are down",
         "memory" => "add memory, or reduce the live work",
         "applyLag" => "reduce the load, or give the node more processor time",
         "clock" => "compare that wall clock with a trusted one; the page `operations/clocks` has the steps",

@@ -60,7 +60,7 @@ impl Gateway {
         if caller.endpoint.path == paths::HOOK {
             return self.check_transport(caller);
         }
-        if self.is_founder && self.phase() == Phase::Starting && !caller.is_on_open_route() {
+        if self.holds_early_calls && self.phase() == Phase::Starting && !caller.is_on_open_route() {
             Box::pin(self.await_founding()).await?;
         }
         // A cookie does not count here, because it can be left over from another cluster on the same host.
@@ -108,10 +108,10 @@ impl Gateway {
         }
     }
 
-    /// An earlier call would run without the new cluster's settings and rules.
+    /// An earlier call would run without the new cluster's settings and rules, or be stored on too few nodes.
     async fn await_founding(&self) -> Result<(), Refusal> {
         timeout(FOUNDING_TIMEOUT, self.reached(Phase::Ready)).await.map_err(|_| {
-            Refusal::new(codes::NOT_READY, "this node is still setting up its new cluster")
+            Refusal::new(codes::NOT_READY, "this node is still founding or joining its cluster")
                 .hint("try again; the node's log shows its progress")
                 .retry_after(Duration::from_secs(1))
         })

@@ -17,6 +17,8 @@ use crate::config::{ServerConfig, Start};
 
 /// Marks the folder of the founder, from its decision until a majority of the expected nodes votes.
 const FOUNDER_FILE: &str = "FOUNDER";
+/// Marks the folder of any other node for that time.
+const JOINER_FILE: &str = "JOINER";
 const PAUSE: Duration = Duration::from_millis(50);
 const LOG_EVERY: Duration = Duration::from_secs(15);
 
@@ -28,27 +30,28 @@ pub fn adopt_stored_id(config: &mut ServerConfig, identity: Option<Identity>) {
 }
 
 /// Sets the way in which this node starts, and the id of a new node. A new node first asks its peers.
+/// Returns whether the node must [await a majority](await_majority).
 pub async fn decide(
     config: &mut ServerConfig,
     is_first_start: bool,
     trust: Option<Trust>,
     jobs: &Jobs,
-) -> Result<(), ServerError> {
+) -> Result<bool, ServerError> {
     let (Some(expected_count), Start::Join(peers)) = (config.founding.expected_count, config.start.clone())
     else {
-        return Ok(());
+        return Ok(false);
     };
-    let marker = config.data_dir.join(FOUNDER_FILE);
     if !is_first_start {
-        if with_file(&marker, Path::try_exists).await? {
+        if with_file(&config.data_dir.join(FOUNDER_FILE), Path::try_exists).await? {
             config.start = Start::Bootstrap;
+            return Ok(true);
         }
-        return Ok(());
+        return with_file(&config.data_dir.join(JOINER_FILE), Path::try_exists).await;
     }
     let unused = with_file(&config.data_dir, |data| Ok(Identity::check_unused(data))).await?;
     unused.map_err(|error| ServerError::Replica(error.into()))?;
-    // An earlier process may have decided to found, but it created no cluster.
-    with_file(&marker, remove_marker).await?;
+    // An earlier process may have decided, but it stored no identity.
+    remove_markers(config).await?;
     let (peer_listen, peer_advertise) = (config.peer_listen, config.advertise_peer.clone());
     let founding = Founding {
         peer_listen,
@@ -58,29 +61,31 @@ pub async fn decide(
         trust,
         jobs: jobs.clone(),
     };
-    let node = match founding.decide().await.map_err(ServerError::Replica)? {
+    let (node, marker) = match founding.decide().await.map_err(ServerError::Replica)? {
         Decision::Found => {
             tracing::info!(expected_count, "all peers are empty, so this node founds the cluster");
-            with_file(&config.data_dir, create_folder).await?;
-            with_file(&marker, |path| replace_file(path, b"This node is founding its cluster.\n")).await?;
             config.start = Start::Bootstrap;
-            NodeId(1)
+            (NodeId(1), FOUNDER_FILE)
         }
         Decision::Join { member, node } => {
             tracing::info!(member, "a peer belongs to a cluster, so this node joins it");
             let others = peers.into_iter().filter(|peer| *peer != member);
             config.start = Start::Join([member.clone()].into_iter().chain(others).collect());
-            node
+            (node, JOINER_FILE)
         }
     };
+    with_file(&config.data_dir, create_folder).await?;
+    let marker = config.data_dir.join(marker);
+    with_file(&marker, |path| replace_file(path, b"This node waits for a majority of its cluster.\n"))
+        .await?;
     if config.founding.chooses_id {
         config.node_id = node;
     }
-    Ok(())
+    Ok(true)
 }
 
-/// Holds the founder back until a majority of the expected nodes votes. If it acknowledged a write earlier and then
-/// lost its disk, all nodes would be empty, and would found a cluster without that write.
+/// Holds a new node back until a majority of the expected nodes votes. If a minority acknowledged a write and then
+/// lost its disks, all nodes would be empty, and would found a cluster without that write.
 pub async fn await_majority(config: &ServerConfig, cluster: &Cluster) -> Result<(), ServerError> {
     let Some(expected_count) = config.founding.expected_count else { return Ok(()) };
     let mut log_at = Instant::now() + LOG_EVERY;
@@ -89,12 +94,17 @@ pub async fn await_majority(config: &ServerConfig, cluster: &Cluster) -> Result<
             log_at = Instant::now() + LOG_EVERY;
             tracing::warn!(
                 expected_count,
-                "this node waits until a majority of the nodes has joined its new cluster"
+                "this node waits until a majority of the nodes has joined its cluster"
             );
         }
         sleep(PAUSE).await;
     }
-    with_file(&config.data_dir.join(FOUNDER_FILE), remove_marker).await
+    remove_markers(config).await
+}
+
+async fn remove_markers(config: &ServerConfig) -> Result<(), ServerError> {
+    with_file(&config.data_dir.join(FOUNDER_FILE), remove_marker).await?;
+    with_file(&config.data_dir.join(JOINER_FILE), remove_marker).await
 }
 
 fn remove_marker(path: &Path) -> io::Result<()> {

@@ -158,12 +158,12 @@ async fn run_with(
     let certificates = Certificates::open(&config, trust.as_ref()).await?;
     let encryption = certificates::encryption(&config, certificates.as_deref());
     let asks_peers = is_first_start && config.founding.expected_count.is_some();
-    tokio::select! {
+    let awaits_majority = tokio::select! {
         decided = founding::decide(&mut config, is_first_start, trust.clone(), &jobs) => decided?,
         // Other nodes decide at once, and must not drop a connection here.
         never = answer_probes(&encryption), if asks_peers => match never {},
         () = &mut shutdown => return Ok(()),
-    }
+    };
     let pending_mode = bootstrap::pending_mode(&config, is_first_start).await?;
     if pending_mode.is_some() && trust.is_none() {
         return Err(ServerError::FoundingWithoutKey);
@@ -182,15 +182,15 @@ async fn run_with(
     let excluded = replica.excluded();
     let public_url =
         config.public_url.clone().unwrap_or_else(|| PublicUrl::of_node(&http_addr, encryption.is_offered()));
-    let begins_cluster = is_first_start || config.founding.expected_count.is_some();
-    let is_founder = pending_mode.is_some() || (begins_cluster && config.start == Start::Bootstrap);
-    let parts = Parts { services, socket, room, certificates, public_url, jobs, is_founder };
+    let is_founder = pending_mode.is_some() || (is_first_start && config.start == Start::Bootstrap);
+    let holds_early_calls = is_founder || awaits_majority;
+    let parts = Parts { services, socket, room, certificates, public_url, jobs, holds_early_calls };
     let node = Node::start(&config, parts)?;
     phases.end("services");
     let url = format!("{}://{http_addr}", if encryption.is_offered() { "https" } else { "http" });
     let ready = async {
         node.announce(&config, is_first_start, bound, &url).await?;
-        node.become_ready(&config, is_first_start, pending_mode, &phases).await?;
+        node.become_ready(&config, is_first_start, pending_mode, awaits_majority, &phases).await?;
         banner::show_dashboard(&config, &node.gateway.links.dashboard());
         banner::describe_access(&config, &node.gateway.cluster, &url);
         Ok(())
@@ -327,7 +327,11 @@ fn replica_options(
     options
 }
 
-fn gateway_settings(config: &ServerConfig, public_url: PublicUrl, is_founder: bool) -> GatewaySettings {
+fn gateway_settings(
+    config: &ServerConfig,
+    public_url: PublicUrl,
+    holds_early_calls: bool,
+) -> GatewaySettings {
     let limits = BodyLimits {
         length_max: config.limits.body,
         total_max: config.limits.body_timeout,
@@ -347,7 +351,7 @@ fn gateway_settings(config: &ServerConfig, public_url: PublicUrl, is_founder: bo
         dashboard,
         manual,
         exports_traces,
-        is_founder,
+        holds_early_calls,
         has_movable_clock,
     }
 }
@@ -360,7 +364,7 @@ struct Parts {
     certificates: Option<Arc<Certificates>>,
     public_url: PublicUrl,
     jobs: Jobs,
-    is_founder: bool,
+    holds_early_calls: bool,
 }
 
 struct Node {
@@ -374,8 +378,8 @@ struct Node {
 
 impl Node {
     fn start(config: &ServerConfig, parts: Parts) -> Result<Node, ServerError> {
-        let Parts { services, socket, room, certificates, public_url, jobs, is_founder } = parts;
-        let gateway = Gateway::new(services.clone(), gateway_settings(config, public_url, is_founder));
+        let Parts { services, socket, room, certificates, public_url, jobs, holds_early_calls } = parts;
+        let gateway = Gateway::new(services.clone(), gateway_settings(config, public_url, holds_early_calls));
         // Access may have been switched on while this node was away. That is impossible without a key.
         gateway.set_mode_known(services.cluster.replica().trust().is_none());
         let connections = listen::ConnectionSettings {
@@ -475,6 +479,7 @@ impl Node {
         config: &ServerConfig,
         is_first_start: bool,
         pending_mode: Option<AccessMode>,
+        awaits_majority: bool,
         phases: &Phases,
     ) -> Result<(), ServerError> {
         self.catch_up().await;
@@ -485,7 +490,7 @@ impl Node {
         if let Some(mode) = pending_mode {
             bootstrap::set_mode(&self.gateway.cluster, &self.handles.proposer, config, mode).await?;
         }
-        if config.start == Start::Bootstrap {
+        if awaits_majority {
             founding::await_majority(config, &self.gateway.cluster).await?;
         }
         if ![ClusterConfig::default(), (*self.gateway.cluster.config()).clone()].contains(&config.cluster) {

@@ -52,6 +52,18 @@ pub fn nodes(silent: &[NodeId], within: Duration) -> Check {
     Subject::new("nodes", 0, "nodes").at_most(silent.len() as u64, message)
 }
 
+/// Checks that no node was taken out of the settings while it kept its vote.
+pub fn voters(voter_count: usize, expected_count: usize) -> Check {
+    let mut message =
+        format!("the cluster has {voter_count} voters, and bootstrap-expect is {expected_count}");
+    if voter_count > expected_count {
+        message.push_str(
+            ": remove the nodes that you no longer run with `orc cluster remove`, or raise the setting",
+        );
+    }
+    Subject::new("voters", count(expected_count), "nodes").at_most(count(voter_count), message)
+}
+
 /// Checks that this node's wall clock agrees with the cluster time. The node cannot know which of them is right.
 pub fn clock(wall: Timestamp, cluster: Timestamp) -> Check {
     let difference = Duration::from_secs(wall.0.abs_diff(cluster.0).saturating_add(500) / 1_000);

@@ -33,6 +33,8 @@ async fn equal_nodes_wait_for_each_other_found_one_cluster_and_grow_to_five() ->
     pods.start(4, 5)?;
     pods.ready(3..5).await?;
     pods.check_voters(0..5)?;
+    pods.start(0, 3)?;
+    pods.logs(0, "the cluster has 5 voters, and bootstrap-expect is 3").await?;
 
     let cluster = pods.cluster_of(0);
     (0..5).for_each(|pod| pods.kill(pod));
@@ -88,6 +90,28 @@ async fn a_lone_founder_acknowledges_no_write_so_its_volume_may_be_lost() -> Res
     pods.start_all(3).await?;
     ensure!(!pods.data(1).join("FOUNDER").exists());
     pods.check_voters(0..3)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_nodes_of_five_acknowledge_no_write() -> Result<()> {
+    let mut pods = Pods::new("two-of-five", 5).await?;
+    (0..2).try_for_each(|pod| pods.start(pod, 5))?;
+    (2..5).try_for_each(|pod| pods.start_with(pod, 5, &["--node-id=1"]))?;
+    for pod in 2..5 {
+        ensure!(pods.process(pod)?.ended(EXIT_WITHIN).await?.code() == Some(77), "{}", pods.log(pod));
+        pods.kill(pod);
+    }
+    for _ in ["the first process", "a restarted one"] {
+        pods.logs(1, "waits until a majority").await?;
+        let address = format!("--addr=https://{}", pods.http[1]);
+        fail(pods.offline(&["state", "set", "early", "1", "--cluster-key=cluster.pem", &address])?, 7, "")?;
+        ensure!(!pods.answers(1, "/readyz").await?);
+        pods.start(1, 5)?;
+    }
+    pods.start(2, 5)?;
+    pods.ready(0..3).await?;
+    ensure!(!pods.data(1).join("JOINER").exists());
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
