@@ -22,4 +22,7 @@ generate workers.yaml "Workers, which start as soon as the Secret orc-worker exi
 generate agents.yaml "A worker for agents and sandboxed scripts." --set "agents.image=registry.example.com/orc-agents:$version"
 generate bridge.yaml "One bridge. Set its \`args\` and the variable of its credential."
 generate restore.yaml "The first node's claim, and a pod in which you restore a backup. Name the image of your nodes." \
-  --set "image=registry.example.com/orc:$version,restore.backup=by-hand,restore.into=data"
+  --set "image=registry.example.com/orc:$version,restore.backup=by-hand,restore.into=new"
+# Without Helm, a restore uses a new namespace, so the names need not differ from earlier ones.
+sed -i.old -e 's/new-orc-0/data-orc-0/' -e 's/name: "new"/name: data/' -e 's/orc-restore-[0-9a-f]*/orc-restore/' "$folder/restore.yaml"
+rm "$folder/restore.yaml.old"

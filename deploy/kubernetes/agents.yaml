@@ -46,11 +46,9 @@ spec:
           workingDir: /var/lib/orc
           env:
             # With the address of each node, a worker can follow the leader.
-            - name: NODES
-              value: https://orc-0.orc-nodes:7420,https://orc-1.orc-nodes:7420,https://orc-2.orc-nodes:7420
+            - { name: NODES, value: "https://orc-0.orc-nodes:7420,https://orc-1.orc-nodes:7420,https://orc-2.orc-nodes:7420" }
             - { name: HOME, value: /var/lib/orc }
-            - name: ORC_WORKER_NAME
-              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - { name: ORC_WORKER_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: ORC_WORKER_FORGET_AFTER, value: 1h }
           resources:
             limits:

@@ -36,8 +36,7 @@ spec:
           args: ["github","--repo","acme/*"]
           workingDir: /run/secrets/orc
           env:
-            - name: NODES
-              value: https://orc-0.orc-nodes:7420,https://orc-1.orc-nodes:7420,https://orc-2.orc-nodes:7420
+            - { name: NODES, value: "https://orc-0.orc-nodes:7420,https://orc-1.orc-nodes:7420,https://orc-2.orc-nodes:7420" }
             - {"name":"GITHUB_TOKEN_FILE","value":"credential"}
           resources:
             requests: { cpu: 100m, memory: 256Mi }

@@ -32,6 +32,19 @@ spec:
     - { name: http, port: 7420, targetPort: http }
     - { name: peer, port: 7520, targetPort: peer }
 ---
+# Has addresses while any node is ready and not stopping. A stopping node checks that.
+apiVersion: v1
+kind: Service
+metadata:
+  name: orc-ready
+spec:
+  clusterIP: None
+  selector:
+    app.kubernetes.io/name: orc
+    app.kubernetes.io/component: node
+  ports:
+    - { name: http, port: 7420, targetPort: http }
+---
 # One address for the ready nodes, for browsers, webhooks and an ingress.
 apiVersion: v1
 kind: Service

@@ -39,7 +39,8 @@ spec:
         # By default, each start would open private files to the group.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
-      terminationGracePeriodSeconds: 55
+      # The preStop hook may wait for all but 55 s of this.
+      terminationGracePeriodSeconds: 1855
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -50,16 +51,43 @@ spec:
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: { matchLabels: *labels }
+      # After a restore, the nodes must not start the old cluster, nor found an empty one.
+      initContainers:
+        - name: restored
+          image: orc
+          command:
+            - sh
+            - -euc
+            - |
+              trap 'exit 1' TERM
+              while name=$(cat /etc/orc-claims/name 2>/dev/null) && [ "$name" != data ]; do
+                echo "The last restore was into the claims $name-orc-N, but this pod has data-orc-N." \
+                  "Set restore.into to $name, and delete the StatefulSet orc before you apply that." \
+                  "To use these claims on purpose, delete the ConfigMap orc-claims"
+                sleep 2
+              done
+          workingDir: /var/lib/orc
+          env:
+            - { name: ORC_ADDR, value: "https://orc-0.orc-nodes:7420,https://orc-1.orc-nodes:7420,https://orc-2.orc-nodes:7420" }
+          resources:
+            requests: { cpu: 10m, memory: 64Mi }
+            limits: { memory: 256Mi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: "data", mountPath: /var/lib/orc }
+            - { name: cluster-key, mountPath: /run/secrets/orc, readOnly: true }
+            - { name: name-of-the-claims, mountPath: /etc/orc-claims, readOnly: true }
       containers:
         - name: node
           image: orc
           command: [orc, server]
           workingDir: /var/lib/orc
           env:
-            - name: POD_NAME
-              valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            - name: NAMESPACE
-              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: ORC_DATA_DIR, value: /var/lib/orc/data }
             - { name: ORC_LISTEN, value: "0.0.0.0:7420" }
             - { name: ORC_PEER_LISTEN, value: "0.0.0.0:7520" }
@@ -67,8 +95,7 @@ spec:
             # The nodes found a cluster only if all of them are empty.
             - { name: ORC_BOOTSTRAP_EXPECT, value: "3" }
             - { name: ORC_JOIN, value: "orc-0.orc-nodes:7520,orc-1.orc-nodes:7520,orc-2.orc-nodes:7520" }
-            - name: ORC_TLS_NAMES
-              value: "orc,orc.$(NAMESPACE),orc.$(NAMESPACE).svc,orc.$(NAMESPACE).svc.cluster.local,$(POD_NAME).orc-nodes,$(POD_NAME).orc-nodes.$(NAMESPACE),$(POD_NAME).orc-nodes.$(NAMESPACE).svc,$(POD_NAME).orc-nodes.$(NAMESPACE).svc.cluster.local"
+            - { name: ORC_TLS_NAMES, value: "orc,orc.$(NAMESPACE),orc.$(NAMESPACE).svc,orc.$(NAMESPACE).svc.cluster.local,$(POD_NAME).orc-nodes,$(POD_NAME).orc-nodes.$(NAMESPACE),$(POD_NAME).orc-nodes.$(NAMESPACE).svc,$(POD_NAME).orc-nodes.$(NAMESPACE).svc.cluster.local" }
             - { name: ORC_ACCESS, value: "on" }
             - { name: ORC_PRESET, value: production }
             - { name: ORC_CLUSTER_KEY, value: /run/secrets/orc/cluster.pem }
@@ -81,17 +108,17 @@ spec:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 2
             failureThreshold: 150
+            terminationGracePeriodSeconds: 55
           livenessProbe:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 55
           readinessProbe:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 2
             timeoutSeconds: 2
-          # A leader hands over first. During the pause, the other nodes and the Service stop sending calls here, and
-          # clients return to the node that restarted before this one.
           lifecycle:
             preStop:
               exec:
@@ -99,9 +126,22 @@ spec:
                   - sh
                   - -c
                   - |
+                    # A rolling update ignores the disruption budget, so this node stays while the majority depends on it. One or two
+                    # voters always depend on it. Without an address for orc-ready, all nodes are stopping.
+                    is_needed() {
+                      curl -sf -m 2 -o /dev/null http://127.0.0.1:7420/readyz && getent hosts orc-ready >/dev/null &&
+                        timeout 8 orc --local /var/lib/orc/data cluster status | tr '\n' ' ' |
+                        grep -Ev ' (1/1|2/2) voters up, . needed[^a-z]*leader' | grep -q 'Cannot lose another node'
+                    }
+                    end=$(($(date +%s) + $1))
+                    while [ "$(date +%s)" -lt $end ] && is_needed; do sleep 2; done
+                    # A leader hands over first. During the pause, the other nodes and the Service stop sending calls here, and
+                    # clients return to the node that restarted before this one.
                     set -- $(curl -s -m 2 -o /dev/null -w '%header{orc-node} %header{orc-leader}' http://127.0.0.1:7420/healthz)
                     [ $# = 2 ] && [ "$1" = "$2" ] && timeout 8 orc --local /var/lib/orc/data cluster transfer-leader
                     sleep 5
+                  - stop
+                  - "1800"
           resources:
             limits:
               memory: 2Gi
@@ -118,6 +158,8 @@ spec:
       volumes:
         - name: cluster-key
           secret: { secretName: "orc-cluster-key", defaultMode: 0440 }
+        - name: name-of-the-claims
+          configMap: { name: orc-claims, optional: true }
   volumeClaimTemplates:
     - metadata:
         name: "data"

@@ -77,6 +77,7 @@ def test_the_manifests_restore_a_backup_and_run_a_bridge(release: Release, tmp_p
         kubernetes.until("the pod is ready", lambda: any(map(is_ready, restored.pods("job-name=orc-restore"))))
         [command] = re.findall(r"^\$ (tar -c orc.backup .*)", PAGE.read_text(), re.MULTILINE)
         kubernetes.run("env", "-C", tmp_path, "sh", "-c", command.replace("-n orc", f"-n {restored.namespace}"))
+        assert restored.wait_for_job("orc-restore")
         restored.kubectl("delete", "job", "orc-restore", "--cascade=foreground")
         apply(restored, FOLDER, images.ORC)
         assert restored.on_node("state", "get", "stock").strip() == "7"

@@ -87,6 +87,54 @@ def test_only_a_pool_that_is_marked_takes_forks() -> None:
 
 
 @needs_helm
+def test_a_variable_replaces_that_of_the_chart() -> None:
+    env = [{"name": name, "value": "own"} for name in ("ORC_LOG_FORMAT", "ORC_TLS_NAMES", "HOME", "NODES")]
+    rendered = render(nodes={"env": env}, workers={"env": env}, pools={"default": {"env": env}})
+    for workload in of_kind(rendered, "StatefulSet", "Deployment"):
+        found = workload["spec"]["template"]["spec"]["containers"][0]["env"]
+        assert len({one["name"] for one in found}) == len(found) and found[-len(env) :] == env
+
+
+@needs_helm
+def test_a_plain_script_has_the_same_image_in_a_pod_and_on_a_worker() -> None:
+    assert "'--default-image', 'tools:1'" in str(render(workers={"image": "tools:1"}))
+
+
+@needs_helm
+def test_the_cluster_key_stays_on_the_machines_of_the_nodes() -> None:
+    for job in of_kind(render(nodes={"pod": COMMON["pod"]}), "Job", "CronJob"):
+        pod = job["spec"].get("jobTemplate", job)["spec"]["template"]["spec"]
+        assert pod["nodeSelector"] == {"disk": "fast"} and pod.get("serviceAccountName") != "own"
+
+
+@needs_helm
+def test_no_namespace_claim_or_marker_is_deleted_with_the_release() -> None:
+    kept = of_kind(
+        render(restore={"backup": "latest", "into": "new"}), "Namespace", "PersistentVolumeClaim", "ConfigMap"
+    )
+    assert [one["metadata"]["annotations"]["helm.sh/resource-policy"] for one in kept] == ["keep"] * 5
+
+
+@needs_helm
+def test_another_restore_is_another_job() -> None:
+    jobs = [job for into in "ab" for job in of_kind(render(restore={"backup": "latest", "into": into}), "Job")]
+    assert len({job["metadata"]["name"] for job in jobs if "restore" in job["metadata"]["name"]}) == 2
+
+
+@needs_helm
+@pytest.mark.parametrize(("replicas", "allowed"), [(1, 1), (2, 0), (3, 1)])
+def test_a_drain_takes_neither_of_two_nodes(replicas: int, allowed: int) -> None:
+    [budget] = of_kind(render(nodes={"replicas": replicas}), "PodDisruptionBudget")
+    assert budget["spec"]["maxUnavailable"] == allowed
+
+
+def of_kind(rendered: list[Manifest], *kinds: str) -> list[Manifest]:
+    found = [one for one in rendered if one["kind"] in kinds]
+    assert found
+    return found
+
+
+@needs_helm
 @pytest.mark.parametrize(
     ("values", "message"),
     [
@@ -96,6 +144,10 @@ def test_only_a_pool_that_is_marked_takes_forks() -> None:
         ({"nodes": {"replicas": 0}}, "/nodes/replicas"),
         ({"bridges": {"worker": {"args": []}}}, "worker"),
         ({"restore": {"backup": "latest"}}, "Set `restore.into`"),
+        ({"restore": {"backup": "latest", "into": "data"}}, "/restore/into"),
+        ({"pools": {"forks": {"allowForks": True}}}, "shares the namespace orc-jobs"),
+        ({"pools": {"a": {"args": ["--allow-forks"]}}}, "shares the namespace orc-jobs"),
+        ({"nodes": {"env": [{"name": "POD_NAME", "value": "a"}]}}, "which the chart sets"),
     ],
 )
 def test_wrong_values_are_refused(values: Manifest, message: str) -> None:

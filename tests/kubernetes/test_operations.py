@@ -1,7 +1,10 @@
 """Follows the tasks in the manual's table."""
 
+import pytest
+
 from chart import Release
 from orc_cluster import NODES, WORKERS
+from processes import Failed
 
 SCRIPT = {"name": "Script", "steps": [{"run": "true"}]}
 
@@ -11,6 +14,8 @@ def test_a_cluster_grows_and_shrinks(release: Release) -> None:
     release.orc("state", "set", "kept", 7)
     release.upgrade(nodes={"replicas": 3})
     release.wait_for_nodes(3)
+    with pytest.raises(Failed, match="would end their majority"):
+        release.upgrade(nodes={"replicas": 1})
 
     [last] = (
         node["id"] for node in release.read("cluster", "status")["nodes"] if node["peerAddr"].startswith("orc-2.")

@@ -31,6 +31,23 @@ def test_a_replaced_volume_and_a_drain_keep_the_quorum(release: Release) -> None
     assert release.on_node("state", "get", "kept").strip() == "7"
 
 
+def test_an_update_stops_no_node_while_the_majority_depends_on_it(release: Release) -> None:
+    kubernetes = release.kubernetes
+    release.install(**ONLY_NODES)
+    release.wait_for_nodes()
+    release.kubectl("delete", "pvc", "data-orc-0", "--wait=false")
+    release.kubectl("delete", "pod", "orc-0")
+    kubernetes.until("a new node has joined", lambda: release.members().keys() - {"node-1", "node-2", "node-3"})
+
+    def last_pod() -> set[str]:
+        return {pod["metadata"]["uid"] for pod in release.pods("statefulset.kubernetes.io/pod-name=orc-2")}
+
+    old_pod = last_pod()
+    release.helm("upgrade", nodes={"env": [{"name": "ORC_LOG_FORMAT", "value": "text"}]})
+    kubernetes.until("the last pod has ended", lambda: last_pod() != old_pod)
+    assert "node-1" not in release.members()
+
+
 def test_a_lone_node_stays_alive_after_an_outage_and_founds_no_cluster(release: Release) -> None:
     kubernetes = release.kubernetes
     # The new volume may land on the machine that holds the local volume of a stopped node.

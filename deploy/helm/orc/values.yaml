@@ -14,6 +14,8 @@ nodes:
   replicas: 3
   # With false, the loss of one machine can stop the cluster.
   onePerMachine: true
+  # How long a stopping pod stays while the majority depends on its node.
+  waitMinutes: 30
   # Further names for the nodes' certificates, such as that of a load balancer.
   tlsNames: []
   # A node refuses new work above three quarters of its memory limit. A processor limit would delay its heartbeats.
@@ -21,7 +23,7 @@ nodes:
     requests: { cpu: "1", memory: 2Gi }
     limits: { memory: 2Gi }
   # Workers, agents, pools and bridges have the next four values too.
-  # Variables as in a container, such as { name: ORC_ARTIFACTS_AGE, value: 30d }.
+  # Variables as in a container, such as { name: ORC_ARTIFACTS_AGE, value: 30d }. They replace the chart's own.
   env: []
   # Names of Secrets. Each appears as the folder /run/secrets/NAME.
   secrets: []
@@ -85,11 +87,12 @@ pools:
   default:
     limit: 20
     labels: {}
+    # A pool for forks cannot share its namespace with other pools.
     allowForks: false
-    defaultImage: ""
+    defaultImage: "" # workers.image
     # The namespace of the jobs. The default is that of the release, followed by -jobs.
     namespace: ""
-    # With false, the namespace must exist.
+    # With false, the namespace must exist. The chart never deletes one.
     createNamespace: true
     # The pod template of the jobs, with `metadata` and `spec`.
     template: {}
@@ -117,15 +120,17 @@ backups:
     requests: { cpu: 100m, memory: 256Mi }
 
 restore:
-  # While this is set, nodes and workers are stopped, and the Job orc-restore fills the first node's claim.
+  # While this is set, nodes and workers are stopped, and a Job fills the first node's claim.
   # It is `latest`, the name of a backup's folder, or `by-hand` for a pod that waits for your commands.
   backup: ""
-  # Names the new claims, such as NAME-orc-0. Keep it after the restore.
+  # Names the new claims, such as NAME-orc-0. Each restore needs a name that was never used. Keep it after the restore.
   into: ""
+  # Restores a backup although it lacks artifacts, caches or logs.
+  allowMissing: false
 
 # Stops all workers, agents, pools and bridges.
 stopWorkers: false
 
-# The `pod` of the Jobs for the key, the tokens, backups and restores.
+# The `pod` of the Jobs for the key, the tokens, backups and restores. The default is nodes.pod, without its account.
 maintenance:
   pod: {}

@@ -30,9 +30,7 @@ spec:
           args: {{ toJson .args }}
           workingDir: /run/secrets/orc
           env:
-            - name: NODES
-              value: {{ .addresses }}
-            {{- include "orc.env" .own }}
+            {{- include "orc.env" (dict "own" .own "defaults" (printf "- { name: NODES, value: %q }" .addresses)) }}
           resources:
             {{- with .own.resources }}
             {{- toYaml . | nindent 12 }}

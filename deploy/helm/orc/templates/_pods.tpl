@@ -47,6 +47,12 @@ securityContext:
   {{- end }}
 {{- end }}
 
+{{- /* These pods have the cluster key. The nodes' own account may have rights to S3, which they do not need. */}}
+{{- define "orc.maintenancePod" -}}
+{{- $pod := .root.Values.maintenance.pod | default (omit (.root.Values.nodes.pod | default dict) "serviceAccountName") -}}
+{{ include "orc.pod" (dict "root" .root "own" (dict "pod" $pod) "account" .account) }}
+{{- end }}
+
 {{- define "orc.confined" -}}
 securityContext:
   allowPrivilegeEscalation: false
@@ -54,16 +60,10 @@ securityContext:
   capabilities: { drop: [ALL] }
 {{- end }}
 
-{{- /* The next four begin with a line break, and are empty without their value. */}}
+{{- /* The next three begin with a line break, and are empty without their value. */}}
 {{- define "orc.annotations" }}
 {{- with .annotations }}
       annotations: {{ toJson . }}
-{{- end }}
-{{- end }}
-
-{{- define "orc.env" }}
-{{- range .env }}
-            - {{ toJson . }}
 {{- end }}
 {{- end }}
 
@@ -80,6 +80,16 @@ securityContext:
 {{- end }}
 {{- end }}
 
+{{- /* `defaults` has one variable on each line. A variable of `own.env` replaces the one with its name. */}}
+{{- define "orc.env" }}
+{{- $lines := print .defaults "\n" }}
+{{- range .own.env }}
+{{- $lines = regexReplaceAll (printf "(?m)^- \\{ name: %s,.*\n" (regexQuoteMeta .name)) $lines "" }}
+{{- $lines = print $lines "- " (toJson .) "\n" }}
+{{- end }}
+{{- trim $lines | nindent 12 }}
+{{- end }}
+
 {{- define "orc.keyVolume" -}}
 - name: cluster-key
   secret: { secretName: {{ .Values.clusterKey.existingSecret | default "orc-cluster-key" | quote }}, defaultMode: 0440 }
@@ -94,10 +104,11 @@ securityContext:
 {{- include "orc.eachNode" (dict "root" . "pattern" "https://orc-%d.orc-nodes:7420") }}
 {{- end }}
 
-{{- /* The annotations that keep Helm, Argo CD and Flux from deleting a claim. */}}
+{{- /* The annotations that keep Helm, Argo CD and Flux from deleting an object. */}}
 {{- define "orc.keep" -}}
 helm.sh/resource-policy: keep
 argocd.argoproj.io/sync-options: Prune=false,Delete=false
+argocd.argoproj.io/compare-options: IgnoreExtraneous
 kustomize.toolkit.fluxcd.io/prune: disabled
 {{- end }}
 
@@ -119,7 +130,7 @@ metadata:
   labels:
     {{- include "orc.labels" .name | nindent 4 }}
 spec:
-  backoffLimit: 10
+  backoffLimit: {{ if .runsOnce }}0{{ else }}10{{ end }}
   template:
     metadata:
       labels:

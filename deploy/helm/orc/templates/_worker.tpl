@@ -1,3 +1,11 @@
+{{- define "orc.workerEnv" -}}
+# With the address of each node, a worker can follow the leader.
+- { name: NODES, value: {{ include "orc.addresses" . | quote }} }
+- { name: HOME, value: /var/lib/orc }
+- { name: ORC_WORKER_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+- { name: ORC_WORKER_FORGET_AFTER, value: 1h }
+{{- end }}
+
 {{- define "orc.worker" -}}
 apiVersion: apps/v1
 kind: Deployment
@@ -34,14 +42,7 @@ spec:
           args: {{ concat (list "worker") .own.args (list "--drain-timeout" (print .own.drainMinutes "m")) | toJson }}
           workingDir: /var/lib/orc
           env:
-            # With the address of each node, a worker can follow the leader.
-            - name: NODES
-              value: {{ include "orc.addresses" .root }}
-            - { name: HOME, value: /var/lib/orc }
-            - name: ORC_WORKER_NAME
-              valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            - { name: ORC_WORKER_FORGET_AFTER, value: 1h }
-            {{- include "orc.env" .own }}
+            {{- include "orc.env" (dict "own" .own "defaults" (include "orc.workerEnv" .root)) }}
           resources:
             {{- toYaml .own.resources | nindent 12 }}
           {{- include "orc.confined" . | nindent 10 }}

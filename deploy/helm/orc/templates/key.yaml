@@ -1,5 +1,5 @@
 {{- define "orc.keyPod" -}}
-{{ include "orc.pod" (dict "root" . "own" .Values.maintenance "account" "orc-key") }}
+{{ include "orc.maintenancePod" (dict "root" . "account" "orc-key") }}
 containers:
   - name: key
     image: {{ include "orc.image" . }}
@@ -16,6 +16,14 @@ volumes: [{ name: tmp, emptyDir: { medium: Memory } }]
 ---
 {{ include "orc.account" (dict "root" . "name" "orc-key" "rules" (list
   (dict "resources" (list "secrets" "configmaps") "verbs" (list "create"))
-  (dict "resources" (list "configmaps") "resourceNames" (list "orc-has-key") "verbs" (list "get"))
+  (dict "resources" (list "configmaps") "resourceNames" (list "orc-has-key" "orc-has-own-key") "verbs" (list "get"))
 )) }}
+{{- else }}
+# Keeps the Job from creating a second key if the values later lack the first.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "orc.metadata" (dict "root" . "name" "orc-has-own-key") | nindent 2 }}
+  annotations:
+    {{- include "orc.keep" . | nindent 4 }}
 {{- end }}

@@ -14,6 +14,18 @@ spec:
     - { name: http, port: 7420, targetPort: http }
     - { name: peer, port: 7520, targetPort: peer }
 ---
+# Has addresses while any node is ready and not stopping. A stopping node checks that.
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "orc.metadata" (dict "root" . "name" "orc-ready") | nindent 2 }}
+spec:
+  clusterIP: None
+  selector:
+    {{- $labels | nindent 4 }}
+  ports:
+    - { name: http, port: 7420, targetPort: http }
+---
 # One address for the ready nodes, for browsers, webhooks and an ingress.
 apiVersion: v1
 kind: Service

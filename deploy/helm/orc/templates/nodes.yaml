@@ -1,7 +1,53 @@
+{{- define "orc.nodeEnv" -}}
+{{- $nodes := .Values.nodes -}}
+- { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+- { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+- { name: ORC_DATA_DIR, value: /var/lib/orc/data }
+- { name: ORC_LISTEN, value: "0.0.0.0:7420" }
+- { name: ORC_PEER_LISTEN, value: "0.0.0.0:7520" }
+- { name: ORC_ADVERTISE, value: "$(POD_NAME).orc-nodes.$(NAMESPACE).svc" }
+# The nodes found a cluster only if all of them are empty.
+- { name: ORC_BOOTSTRAP_EXPECT, value: {{ quote $nodes.replicas }} }
+- { name: ORC_JOIN, value: {{ include "orc.eachNode" (dict "root" . "pattern" "orc-%d.orc-nodes:7520") | quote }} }
+{{- $names := list }}
+{{- range $name := list "orc" "$(POD_NAME).orc-nodes" }}
+{{- range list "" ".$(NAMESPACE)" ".$(NAMESPACE).svc" (print ".$(NAMESPACE).svc." $.Values.clusterDomain) }}
+{{- $names = append $names (print $name .) }}
+{{- end }}
+{{- end }}
+- { name: ORC_TLS_NAMES, value: {{ concat $names (list .Values.ingress.host) $nodes.tlsNames | compact | join "," | quote }} }
+- { name: ORC_ACCESS, value: "on" }
+- { name: ORC_PRESET, value: production }
+- { name: ORC_CLUSTER_KEY, value: /run/secrets/orc/cluster.pem }
+- { name: ORC_LOG_FORMAT, value: json }
+{{- with .Values.ingress.host }}
+- { name: ORC_PUBLIC_URL, value: "https://{{ . }}" }
+{{- end }}
+{{- with .Values.s3 }}
+{{- range $name, $value := dict "ORC_ARTIFACTS_STORE" .url "ORC_ARTIFACTS_ENDPOINT" .endpoint "AWS_REGION" .region }}
+{{- if $value }}
+- { name: {{ $name }}, value: {{ quote $value }} }
+{{- end }}
+{{- end }}
+{{- if .existingSecret }}
+- { name: ORC_ARTIFACTS_CREDENTIALS_FILE, value: /run/secrets/orc-s3/credentials }
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- $nodes := .Values.nodes }}
 {{- $claim := .Values.restore.into | default "data" }}
 {{- $labels := include "orc.labels" "node" }}
+{{- range $nodes.env }}
+{{- if has .name (list "POD_NAME" "NAMESPACE") }}
+{{- fail (printf "nodes.env has %s, which the chart sets for the nodes' addresses. Remove it: your variables can use $(%s)" .name .name) }}
+{{- end }}
+{{- end }}
 {{- if not .Values.restore.backup }}
+{{- $ready := dig "status" "readyReplicas" 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace "orc") }}
+{{- if le (mul 2 $nodes.replicas) (int64 $ready) }}
+{{- fail (printf "%v nodes vote, so nodes.replicas: %v would end their majority. Run `orc cluster remove` for the last pod's node, and then lower the value by one" $ready $nodes.replicas) }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -20,7 +66,8 @@ spec:
       {{- include "orc.annotations" $nodes }}
     spec:
       {{- include "orc.pod" (dict "root" . "own" $nodes) | nindent 6 }}
-      terminationGracePeriodSeconds: 55
+      # The preStop hook may wait for all but 55 s of this.
+      terminationGracePeriodSeconds: {{ mul $nodes.waitMinutes 60 | add 55 }}
       {{- if $nodes.onePerMachine }}
       affinity:
         podAntiAffinity:
@@ -33,8 +80,7 @@ spec:
           maxSkew: 1
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: { matchLabels: *labels }
-      {{- if .Values.restore.into }}
-      # If the restore has failed, the empty nodes must not found an empty cluster.
+      # After a restore, the nodes must not start the old cluster, nor found an empty one.
       initContainers:
         - name: restored
           image: {{ include "orc.image" . }}
@@ -43,10 +89,18 @@ spec:
             - -euc
             - |
               trap 'exit 1' TERM
+              while name=$(cat /etc/orc-claims/name 2>/dev/null) && [ "$name" != {{ $claim }} ]; do
+                echo "The last restore was into the claims $name-orc-N, but this pod has {{ $claim }}-orc-N." \
+                  "Set restore.into to $name, and delete the StatefulSet orc before you apply that." \
+                  "To use these claims on purpose, delete the ConfigMap orc-claims"
+                sleep 2
+              done
+              {{- if .Values.restore.into }}
               until [ -e data/identity.toml ] || orc cluster status --cluster-key /run/secrets/orc/cluster.pem >/dev/null; do
                 echo "This volume is empty, and no restored node answers. If the restore has failed, repeat it"
                 sleep 2
               done
+              {{- end }}
           workingDir: /var/lib/orc
           env:
             - { name: ORC_ADDR, value: {{ include "orc.addresses" . | quote }} }
@@ -55,50 +109,14 @@ spec:
           volumeMounts:
             - { name: {{ quote $claim }}, mountPath: /var/lib/orc }
             - { name: cluster-key, mountPath: /run/secrets/orc, readOnly: true }
-      {{- end }}
+            - { name: name-of-the-claims, mountPath: /etc/orc-claims, readOnly: true }
       containers:
         - name: node
           image: {{ include "orc.image" . }}
           command: [orc, server]
           workingDir: /var/lib/orc
           env:
-            - name: POD_NAME
-              valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            - name: NAMESPACE
-              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
-            - { name: ORC_DATA_DIR, value: /var/lib/orc/data }
-            - { name: ORC_LISTEN, value: "0.0.0.0:7420" }
-            - { name: ORC_PEER_LISTEN, value: "0.0.0.0:7520" }
-            - { name: ORC_ADVERTISE, value: "$(POD_NAME).orc-nodes.$(NAMESPACE).svc" }
-            # The nodes found a cluster only if all of them are empty.
-            - { name: ORC_BOOTSTRAP_EXPECT, value: {{ quote $nodes.replicas }} }
-            - { name: ORC_JOIN, value: {{ include "orc.eachNode" (dict "root" . "pattern" "orc-%d.orc-nodes:7520") | quote }} }
-            {{- $names := list }}
-            {{- range $name := list "orc" "$(POD_NAME).orc-nodes" }}
-            {{- range list "" ".$(NAMESPACE)" ".$(NAMESPACE).svc" (print ".$(NAMESPACE).svc." $.Values.clusterDomain) }}
-            {{- $names = append $names (print $name .) }}
-            {{- end }}
-            {{- end }}
-            - name: ORC_TLS_NAMES
-              value: {{ concat $names (list .Values.ingress.host) $nodes.tlsNames | compact | join "," | quote }}
-            - { name: ORC_ACCESS, value: "on" }
-            - { name: ORC_PRESET, value: production }
-            - { name: ORC_CLUSTER_KEY, value: /run/secrets/orc/cluster.pem }
-            - { name: ORC_LOG_FORMAT, value: json }
-            {{- with .Values.ingress.host }}
-            - { name: ORC_PUBLIC_URL, value: "https://{{ . }}" }
-            {{- end }}
-            {{- with .Values.s3 }}
-            {{- range $name, $value := dict "ORC_ARTIFACTS_STORE" .url "ORC_ARTIFACTS_ENDPOINT" .endpoint "AWS_REGION" .region }}
-            {{- if $value }}
-            - { name: {{ $name }}, value: {{ quote $value }} }
-            {{- end }}
-            {{- end }}
-            {{- if .existingSecret }}
-            - { name: ORC_ARTIFACTS_CREDENTIALS_FILE, value: /run/secrets/orc-s3/credentials }
-            {{- end }}
-            {{- end }}
-            {{- include "orc.env" $nodes }}
+            {{- include "orc.env" (dict "own" $nodes "defaults" (include "orc.nodeEnv" .)) }}
           ports:
             - { name: http, containerPort: 7420 }
             - { name: peer, containerPort: 7520 }
@@ -107,17 +125,17 @@ spec:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 2
             failureThreshold: 150
+            terminationGracePeriodSeconds: 55
           livenessProbe:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 55
           readinessProbe:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 2
             timeoutSeconds: 2
-          # A leader hands over first. During the pause, the other nodes and the Service stop sending calls here, and
-          # clients return to the node that restarted before this one.
           lifecycle:
             preStop:
               exec:
@@ -125,9 +143,9 @@ spec:
                   - sh
                   - -c
                   - |
-                    set -- $(curl -s -m 2 -o /dev/null -w '%header{orc-node} %header{orc-leader}' http://127.0.0.1:7420/healthz)
-                    [ $# = 2 ] && [ "$1" = "$2" ] && timeout 8 orc --local /var/lib/orc/data cluster transfer-leader
-                    sleep 5
+                    {{- .Files.Get "files/stop.sh" | trim | nindent 20 }}
+                  - stop
+                  - {{ mul $nodes.waitMinutes 60 | quote }}
           resources:
             {{- toYaml $nodes.resources | nindent 12 }}
           {{- include "orc.confined" . | nindent 10 }}
@@ -140,6 +158,8 @@ spec:
             {{- include "orc.secretMounts" $nodes }}
       volumes:
         {{- include "orc.keyVolume" . | nindent 8 }}
+        - name: name-of-the-claims
+          configMap: { name: orc-claims, optional: true }
         {{- with .Values.s3.existingSecret }}
         - name: s3
           secret: { secretName: {{ quote . }}, defaultMode: 0440 }
@@ -156,7 +176,7 @@ kind: PodDisruptionBudget
 metadata:
   {{- include "orc.metadata" (dict "root" . "name" "orc") | nindent 2 }}
 spec:
-  maxUnavailable: 1
+  maxUnavailable: {{ eq (int $nodes.replicas) 2 | ternary 0 1 }}
   selector:
     matchLabels:
       {{- $labels | nindent 6 }}

@@ -1,6 +1,6 @@
 {{- /* Only this Job, the nodes and the backups get the cluster key. It stays off the machines that run only scripts. */}}
 {{- define "orc.tokensPod" -}}
-{{ include "orc.pod" (dict "root" .root "own" .root.Values.maintenance "account" "orc-tokens") }}
+{{ include "orc.maintenancePod" (dict "root" .root "account" "orc-tokens") }}
 containers:
   - name: tokens
     image: {{ include "orc.image" .root }}
