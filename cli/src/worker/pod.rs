@@ -30,6 +30,10 @@ pub(super) async fn run(global: &Global, args: &WorkerArgs, stage: Stage) -> Res
         return Pod::prepare(Path::new(VOLUME), &plan).map_err(unusable);
     }
     supervise_if_first_process().await?;
+    // A claim admits one process. After the exit code 0, the kubelet starts no further one.
+    if !Pod::record_start(Path::new(VOLUME)).map_err(unusable)? {
+        return Ok(());
+    }
     let stop = stop_requested();
     let client = connect::builder(global)?.follow_leader(!args.no_follow_leader).build()?;
     let worker = new_worker(&client, args)?.id(&plan.claim).label(CLAIM_LABEL, &plan.claim);

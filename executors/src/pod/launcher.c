@@ -9,8 +9,11 @@
 //   session   frames, as `process/relayed.rs` describes; at last a length with the highest bit set, and the exit code
 //
 // Lengths have 32 bits, and each variable and entry ends with a zero byte. A session adopts the orphans of its program,
-// and sends the exit code only when no process is left. The kubelet sends SIGTERM to all containers at once, so the
-// launcher exits only after the worker, which is then draining, has closed its socket.
+// and sends the exit code only when no process is left. In place of a request, the length 0 makes the launcher fail, so
+// that the kubelet starts the container anew.
+//
+// The launcher exits with 0 when the worker has closed its socket, and the kernel then kills all other processes of the
+// container. It outlives SIGTERM, because the kubelet sends that to all containers at once, while the worker drains.
 //
 // `mark FOLDER [SECONDS PORT [CHECK...]]` is the hook after each start of a service's container, and records that start.
 // With SECONDS, it holds up the next containers until CHECK succeeds, or else until PORT is open.
@@ -27,7 +30,7 @@
 
 // `launcher.rs` keeps a request within these limits.
 enum { REQUEST_BYTES_MAX = 2 << 20, ENTRIES_MAX = 1 << 16 };
-enum { PROCESSES_MAX = 1 << 16, KILL_ROUNDS_MAX = 1000 };
+enum { PROCESSES_MAX = 1 << 16, KILL_ROUNDS_MAX = 1000, EXIT_FOR_RESTART = 75 };
 
 // All signals are blocked, so that a script's `pkill` ends no session.
 static const uint64_t ALL_SIGNALS = -1, NO_SIGNALS = 0;
@@ -54,13 +57,15 @@ static bool read_all(long source, void *bytes, long length) {
     return true;
 }
 
-// Returns the socket, or a negative number.
+// Returns the socket, or an error negated.
 static long connect_to(const void *address, long length) {
     long family = ((const struct sockaddr *)address)->sa_family;
     long connection = CALL(socket, family, SOCK_STREAM | SOCK_CLOEXEC, 0, 0);
-    if (connection < 0 || CALL(connect, connection, address, length, 0) == 0) return connection;
+    if (connection < 0) return connection;
+    long error = CALL(connect, connection, address, length, 0);
+    if (!error) return connection;
     CALL(close, connection, 0, 0, 0);
-    return -1;
+    return error;
 }
 
 // Consumes the signals and reaps. Returns whether a child is left.
@@ -200,7 +205,7 @@ static void serve(const char *path, char **env) {
         reap();
         long worker = connect_to_worker(path);
         if (worker < 0) {
-            if (is_terminated) return;
+            if (is_terminated || worker == -ECONNREFUSED) return;
             pause_for(25);
             continue;
         }
@@ -208,7 +213,10 @@ static void serve(const char *path, char **env) {
         sources[3].fd = worker;
         for (sources[3].revents = 0; !sources[3].revents; reap()) CALL(ppoll, sources + 2, 2, 0, 0);
         uint32_t length;
-        if (read_all(worker, &length, sizeof length) && CALL(clone, SIGCHLD, 0, 0, 0) == 0) run_session(worker, length);
+        if (read_all(worker, &length, sizeof length)) {
+            if (!length) CALL(exit, EXIT_FOR_RESTART, 0, 0, 0);
+            if (CALL(clone, SIGCHLD, 0, 0, 0) == 0) run_session(worker, length);
+        }
         CALL(close, worker, 0, 0, 0);
     }
 }

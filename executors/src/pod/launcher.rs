@@ -9,6 +9,7 @@ use orc_client::TaskError;
 use orc_client::wire::container::Container;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
+use tokio::sync::{Mutex as AsyncMutex, RwLock};
 use tokio::time::{sleep, timeout};
 
 use super::Volume;
@@ -28,6 +29,10 @@ pub(super) struct Launcher {
     listener: UnixListener,
     /// The time of the container's latest start, and the number of its starts.
     starts: Mutex<([u8; 16], u32)>,
+    /// Each running program holds this for reading, and a restart for writing.
+    pub(super) usage: RwLock<()>,
+    /// Held during a restart, so that another step can wait for it.
+    pub(super) restart: AsyncMutex<()>,
 }
 
 /// An unused connection from a running container.
@@ -52,7 +57,8 @@ pub(super) struct Request {
 impl Launcher {
     pub(super) fn listen(volume: &Volume, name: &str, setting: &Container) -> io::Result<Self> {
         let listener = volume.listen(name)?;
-        Ok(Self { name: name.to_owned(), setting: setting.clone(), listener, starts: Mutex::default() })
+        let (starts, usage, restart) = Default::default();
+        Ok(Self { name: name.to_owned(), setting: setting.clone(), listener, starts, usage, restart })
     }
 
     /// Waits until the container runs.
@@ -117,6 +123,11 @@ impl Connection {
     pub(super) async fn start(mut self, request: &Request) -> Result<UnixStream, TaskError> {
         self.stream.write_all(&request.encode()?).await.ok();
         Ok(self.stream)
+    }
+
+    /// Ends the container. The next connection is from its next start.
+    pub(super) async fn restart_container(mut self) {
+        self.stream.write_all(&0_u32.to_ne_bytes()).await.ok();
     }
 }
 

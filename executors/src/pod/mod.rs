@@ -19,7 +19,7 @@ mod volume;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -33,6 +33,7 @@ use tokio::sync::watch;
 
 use self::launcher::Launcher;
 use self::reports::Reports;
+use self::services::KnownEnds;
 pub(crate) use self::volume::Volume;
 use crate::setup::StepSetup;
 use crate::{Workdir, Workspaces};
@@ -61,8 +62,9 @@ struct Parts {
     /// The services of a stopping pod run until these sockets close.
     _of_services: Vec<UnixListener>,
     reports: Reports,
-    /// For each service, how many of its ends have already failed a step.
-    known_ends: Mutex<BTreeMap<String, u32>>,
+    known_ends: Mutex<BTreeMap<String, KnownEnds>>,
+    /// The task and the fencing token of the attempt for which the pod has pulled its images.
+    first_attempt: OnceLock<(String, u64)>,
     is_stopping: AtomicBool,
     given_up: watch::Sender<Option<String>>,
 }
@@ -80,6 +82,14 @@ impl Pod {
     /// Returns an error if the volume cannot be written.
     pub fn prepare(volume: &Path, plan: &Plan) -> io::Result<()> {
         Volume::new(volume).prepare(plan)
+    }
+
+    /// Returns whether this is the first start of the pod's worker. A later process must not connect.
+    ///
+    /// # Errors
+    /// Returns an error if the volume cannot be written.
+    pub fn record_start(volume: &Path) -> io::Result<bool> {
+        Volume::new(volume).record_start()
     }
 
     /// Opens the sockets for the containers of a prepared volume. The result runs all scripts in those containers.
@@ -103,6 +113,7 @@ impl Pod {
             launchers,
             _of_services: of_services,
             known_ends: Mutex::default(),
+            first_attempt: OnceLock::new(),
             is_stopping: AtomicBool::new(false),
             given_up: watch::Sender::new(None),
         }));
@@ -153,6 +164,11 @@ impl Pod {
         if self.is_stopping() && !ctx.is_cancelled() {
             self.give_up(ctx, "the step has failed while its pod was stopping").await
         }
+    }
+
+    fn is_first_attempt(&self, ctx: &TaskCtx) -> bool {
+        let attempt = (ctx.task_id().to_owned(), ctx.token());
+        *self.0.first_attempt.get_or_init(|| attempt.clone()) == attempt
     }
 
     fn is_stopping(&self) -> bool {

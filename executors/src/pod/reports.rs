@@ -23,7 +23,7 @@ impl Reports {
         Self { client, claim: claim.to_owned(), latest: Mutex::default() }
     }
 
-    pub(super) async fn latest(&self) -> Option<ClaimReport> {
+    async fn latest(&self) -> Option<ClaimReport> {
         let mut latest = self.latest.lock().await;
         if latest.as_ref().is_none_or(|(read_at, _)| read_at.elapsed() >= REPORT_INTERVAL) {
             let answer = timeout(ANSWER_WITHIN, Box::pin(self.client.components().claim(&self.claim))).await;

@@ -7,6 +7,7 @@ use orc_client::wire::container::Container;
 use orc_client::wire::pools::{ContainerFault, FaultKind};
 use orc_client::wire::{LogStream, codes};
 use orc_client::{TaskCtx, TaskError};
+use orc_internal::pod::fault;
 use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep};
 
@@ -24,6 +25,8 @@ use crate::setup::unless_cancelled;
 
 /// A shorter wait for a container is not worth a line in the log.
 const SILENT_WAIT: Duration = Duration::from_secs(1);
+/// How long a step waits for a registry that fails. The kubelet tries five times meanwhile.
+const PULL_PATIENCE: Duration = Duration::from_secs(if cfg!(test) { 4 } else { 300 });
 /// How long a launcher may take to show that it has survived the kill of a script.
 const SIGN_OF_LIFE_WITHIN: Duration = Duration::from_secs(5);
 
@@ -39,9 +42,10 @@ impl Pod {
         let (ctx, launcher, begun) = (place.ctx, self.launcher(setting)?, Instant::now());
         let prepare = async {
             self.await_services(ctx, &place.setup.services).await?;
-            self.connect(ctx, launcher).await
+            let usage = launcher.usage.read().await;
+            Ok::<_, TaskError>((usage, self.connect(ctx, launcher).await?))
         };
-        let connection = tokio::select! {
+        let (_usage, connection) = tokio::select! {
             connected = unless_cancelled(ctx, prepare) => connected.flatten(),
             () = sleep(program.timeout.unwrap_or_default()), if program.timeout.is_some() => {
                 Err(TaskError::new(codes::TASK_TIMEOUT, "the step timed out while its containers started"))
@@ -88,6 +92,34 @@ impl Pod {
         }
     }
 
+    /// Keeps the promise of `pull: always`, or logs why not. The kubelet pulls only when it starts a container.
+    pub(crate) async fn refresh_image(&self, ctx: &TaskCtx, setting: &Container) -> Result<(), TaskError> {
+        if self.is_first_attempt(ctx) || !setting.pull {
+            return Ok(());
+        }
+        let (launcher, image) = (self.launcher(setting)?, &setting.image);
+        let starts = launcher.start_count().max(1);
+        let _restart = launcher.restart.lock().await;
+        // Steps that begin together share one restart.
+        if launcher.start_count() > starts {
+            return Ok(());
+        }
+        let Ok(_usage) = launcher.usage.try_write() else {
+            let warning = format!(
+                "Warning: the image {image} is not pulled again, because another step or a service runs in its \
+                 container. For a new pull, give this step a `workspace` of its own"
+            );
+            ctx.log_to(&LogStream::System, warning);
+            return Ok(());
+        };
+        let line = format!(
+            "Restarting the container to pull the image {image}. Kubernetes pauses longer before each restart"
+        );
+        ctx.log_to(&LogStream::System, line);
+        self.connect(ctx, launcher).await?.restart_container().await;
+        self.connect(ctx, launcher).await.map(drop)
+    }
+
     /// Identifies an image for its caches. The worker cannot see its layers, but most images name versions in variables.
     pub(crate) async fn image_hash(&self, ctx: &TaskCtx, setting: &Container) -> Result<String, TaskError> {
         let mut env = self.connect(ctx, self.launcher(setting)?).await?.env;
@@ -108,27 +140,33 @@ impl Pod {
     /// Logs why a container does not run yet, and completes if it cannot start.
     async fn obstacle(&self, ctx: &TaskCtx, launcher: &Launcher) -> TaskError {
         let Container { image, memory, .. } = &launcher.setting;
-        let mut notice = WaitNotice::new(format!("the container of {image}"));
+        let mut wait = Wait::new(format!("the container of {image}"));
         loop {
             sleep(REPORT_INTERVAL).await;
-            let mut report = self.0.reports.latest().await;
-            let fault = report.as_mut().and_then(|report| report.faults.remove(&launcher.name));
+            let (fault, starts) = (self.0.reports.fault(&launcher.name).await, launcher.start_count());
+            // A report may be older than the container's last start.
+            let fault = fault.filter(|fault| fault.exits >= starts);
+            if let Err(error) = wait.note(ctx, image, fault.as_ref()) {
+                return error;
+            }
             // The kubelet starts a container again that has ended while it was of use.
-            match fault
-                .filter(|fault| fault.kind == FaultKind::Unavailable || fault.exits > launcher.start_count())
-            {
-                None => notice.log(ctx, report.map(|report| report.message)),
-                Some(fault) if fault.kind == FaultKind::Unavailable => return unavailable(image, &fault),
-                Some(fault) if fault.kind == FaultKind::OutOfMemory => {
+            let Some(fault) = fault.filter(|fault| fault.exits > starts) else { continue };
+            match fault.kind {
+                FaultKind::OutOfMemory => {
                     return out_of_memory("the script's container ran out of memory at its start", *memory);
                 }
-                Some(ContainerFault { message, .. }) => {
+                FaultKind::Exited => {
                     let advice = "Check that the image is for the processor of the pool's machines";
                     return TaskError::new(
                         CONTAINER_FAILED,
-                        format!("the container of {image} ends at its start: {message}. {advice}"),
+                        format!("the container of {image} ends at its start: {}. {advice}", fault.message),
                     );
                 }
+                kind if kind.as_str() == fault::LOST => {
+                    let reason = format!("the container of {image} has stopped: {}", fault.message);
+                    return self.give_up(ctx, &reason).await;
+                }
+                _ => {}
             }
         }
     }
@@ -169,34 +207,65 @@ fn request(place: Place<'_>, program: &Program, connection: &Connection) -> Resu
     })
 }
 
-/// Logs a long wait once, and again for each new reason.
-pub(super) struct WaitNotice {
+/// The wait for a container that does not run yet.
+pub(super) struct Wait {
     subject: String,
     begun: Instant,
-    reason: Option<String>,
+    logged_reason: Option<String>,
+    pull_fails_since: Option<Instant>,
 }
 
-impl WaitNotice {
+impl Wait {
     pub(super) fn new(subject: String) -> Self {
-        Self { subject, begun: Instant::now(), reason: None }
+        Self { subject, begun: Instant::now(), logged_reason: None, pull_fails_since: None }
     }
 
-    pub(super) fn log(&mut self, ctx: &TaskCtx, reason: Option<String>) {
-        let reason = reason.filter(|reason| !reason.is_empty()).or_else(|| self.reason.clone());
-        let reason = reason.unwrap_or_else(|| "the machine may be pulling an image of the pod".to_owned());
-        if self.begun.elapsed() >= SILENT_WAIT && self.reason.as_ref() != Some(&reason) {
+    /// Logs a long wait once, and again for each new reason. Fails if the image will not arrive.
+    pub(super) fn note(
+        &mut self,
+        ctx: &TaskCtx,
+        image: &str,
+        fault: Option<&ContainerFault>,
+    ) -> Result<(), TaskError> {
+        let reason = match fault {
+            Some(fault) if fault.kind == FaultKind::Unavailable => {
+                return Err(unavailable(
+                    image,
+                    fault,
+                    "Check its name, and the `imagePullSecrets` of the pool",
+                ));
+            }
+            Some(fault) if fault.kind.as_str() == fault::PULL_FAILING => {
+                if self.pull_fails_since.get_or_insert_with(Instant::now).elapsed() >= PULL_PATIENCE {
+                    let advice = format!(
+                        "It has tried for {PULL_PATIENCE:?}: check that its machine reaches the registry"
+                    );
+                    return Err(unavailable(image, fault, &advice));
+                }
+                format!("Kubernetes will try the pull again: {}", fault.message)
+            }
+            Some(fault) if fault.kind.as_str() == fault::BLOCKED => {
+                format!(
+                    "Kubernetes cannot create the container, so check the pool's template: {}",
+                    fault.message
+                )
+            }
+            _ if self.logged_reason.is_some() => return Ok(()),
+            _ => "the machine may be pulling an image of the pod".to_owned(),
+        };
+        if self.begun.elapsed() >= SILENT_WAIT && self.logged_reason.as_ref() != Some(&reason) {
             ctx.log_to(&LogStream::System, format!("Waiting for {}: {reason}", self.subject));
-            self.reason = Some(reason);
+            self.logged_reason = Some(reason);
         }
+        Ok(())
     }
 }
 
-pub(super) fn unavailable(image: &str, fault: &ContainerFault) -> TaskError {
-    let message = format!(
-        "the pod cannot start the image {image}: {}. Check its name, and the `imagePullSecrets` of the pool",
-        fault.message
-    );
-    TaskError::new("IMAGE_UNAVAILABLE", message)
+fn unavailable(image: &str, fault: &ContainerFault, advice: &str) -> TaskError {
+    TaskError::new(
+        "IMAGE_UNAVAILABLE",
+        format!("the pod cannot pull the image {image}: {}. {advice}", fault.message),
+    )
 }
 
 pub(super) fn out_of_memory(what: &str, limit: Option<u64>) -> TaskError {

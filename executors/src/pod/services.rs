@@ -12,12 +12,13 @@ use orc_client::wire::LogStream;
 use orc_client::wire::container::Service;
 use orc_client::wire::pools::FaultKind;
 use orc_client::{TaskCtx, TaskError};
-use orc_internal::pod::{self as layout, PlannedService};
+use orc_internal::pod::{self as layout, PlannedService, fault};
 use orc_internal::redaction::End;
+use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 
-use super::script::{WaitNotice, out_of_memory, unavailable};
+use super::script::{Wait, out_of_memory};
 use super::{NOT_IN_POD, Pod};
 use crate::output::read_plain;
 use crate::redaction::Redaction;
@@ -28,6 +29,14 @@ type Services = BTreeMap<String, Service>;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How much of the output of `ready` an error message quotes.
 const QUOTE_BYTES: usize = 1024;
+
+/// The ends of a service that have already failed a step.
+#[derive(Clone, Copy, Default)]
+pub(super) struct KnownEnds {
+    count: u32,
+    /// How many of these starts have left a mark. A container can end before its hook runs.
+    marks: u32,
+}
 
 impl Pod {
     /// Returns when all these services are ready.
@@ -47,7 +56,14 @@ impl Pod {
             );
             return Err(TaskError::permanent(NOT_IN_POD, message));
         }
-        self.0.plan.services.get(name).filter(|planned| planned.service == *service).ok_or_else(|| {
+        let secrets =
+            Vec::from_iter(ctx.secrets().into_iter().flat_map(|all| all.iter().map(|(_, value)| value)));
+        let is_meant = |planned: &&PlannedService| {
+            planned.service == *service
+                || (!self.0.plan.omitted_services.contains_key(name)
+                    && differs_only_in(&secrets, &json!(planned.service), &json!(service)))
+        };
+        let planned = self.0.plan.services.get(name).filter(is_meant).ok_or_else(|| {
             let unknown = "these settings were not known when the job began, or another service has its name";
             let reason = self.0.plan.omitted_services.get(name).map_or(unknown, String::as_str);
             let message = format!(
@@ -55,7 +71,21 @@ impl Pod {
                  name and settings that need no step's result, or give the step a `workspace` of its own"
             );
             TaskError::permanent(NOT_IN_POD, message)
-        })
+        })?;
+        let warn = |what: &str| {
+            let advice = "For a new start, give this step a `workspace` of its own";
+            ctx.log_to(
+                &LogStream::System,
+                format!("Warning: the service {name} has started with the pod, {what}. {advice}"),
+            );
+        };
+        if planned.service != *service {
+            warn("and has the earlier value of a secret that has changed");
+        }
+        if !self.is_first_attempt(ctx) && service.pull {
+            warn("so its image is not pulled again");
+        }
+        Ok(planned)
     }
 
     async fn await_service(
@@ -65,14 +95,19 @@ impl Pod {
         planned: &PlannedService,
     ) -> Result<(), TaskError> {
         let limit = planned.service.ready_timeout.map_or(READY_TIMEOUT, Duration::from);
-        let (mut notice, mut deadline) = (WaitNotice::new(format!("the service {name}")), None);
+        let (mut wait, mut deadline) = (Wait::new(format!("the service {name}")), None);
         loop {
-            if let Some(error) = self.failure_of(name, planned).await {
+            if let Some(error) = self.failure_of(ctx, name, planned).await {
                 return Err(error);
             }
             let Some(reason) = self.why_not_ready(name, planned).await else { break };
-            if !self.is_checked(planned) && self.known_ends(name) == 0 {
-                notice.log(ctx, self.0.reports.latest().await.map(|report| report.message));
+            if !self.is_checked(planned) && self.known_ends(name).count == 0 {
+                let fault = self.0.reports.fault(&planned.container).await;
+                wait.note(
+                    ctx,
+                    &planned.service.image,
+                    fault.filter(|_| self.start_count(planned) == 0).as_ref(),
+                )?;
             } else if Instant::now() >= *deadline.get_or_insert_with(|| Instant::now() + limit) {
                 let reason =
                     crate::cut::head(&Redaction::of_masks(ctx).line(&reason, End::Open), QUOTE_BYTES);
@@ -99,7 +134,7 @@ impl Pod {
     }
 
     async fn why_not_ready(&self, name: &str, planned: &PlannedService) -> Option<String> {
-        if self.start_count(planned) <= self.known_ends(name) {
+        if self.start_count(planned) <= self.known_ends(name).marks {
             return Some("its container does not run".to_owned());
         }
         if planned.service.ready.is_some() {
@@ -117,33 +152,40 @@ impl Pod {
         (!is_open).then(|| format!("it does not listen on its port {port}"))
     }
 
-    /// Explains why one of these services has ended since the last such error, or cannot start.
-    pub(crate) async fn service_failure(&self, services: &Services) -> Option<TaskError> {
+    /// Explains why one of these services has ended since the last such error.
+    pub(crate) async fn service_failure(&self, ctx: &TaskCtx, services: &Services) -> Option<TaskError> {
         for (name, planned) in self.0.plan.services.iter().filter(|(name, _)| services.contains_key(*name)) {
-            if let Some(error) = self.failure_of(name, planned).await {
+            if let Some(error) = self.failure_of(ctx, name, planned).await {
                 return Some(error);
             }
         }
         None
     }
 
-    async fn failure_of(&self, name: &str, planned: &PlannedService) -> Option<TaskError> {
-        let (mut fault, starts) = (self.0.reports.fault(&planned.container).await, self.start_count(planned));
-        if let Some(fault) =
-            fault.as_ref().filter(|fault| fault.kind == FaultKind::Unavailable && starts == 0)
-        {
-            return Some(unavailable(&planned.service.image, fault));
-        }
-        let reported = fault.as_ref().map_or(0, |fault| fault.exits);
-        let ends = reported.max(starts.saturating_sub(1));
-        if ends <= self.known_ends(name) {
+    async fn failure_of(&self, ctx: &TaskCtx, name: &str, planned: &PlannedService) -> Option<TaskError> {
+        let (mut fault, marks) = (self.0.reports.fault(&planned.container).await, self.start_count(planned));
+        let (known, reported) = (self.known_ends(name), fault.as_ref().map_or(0, |fault| fault.exits));
+        // Each new mark except the last is that of a start that has ended.
+        let count =
+            reported.max(known.count.saturating_add(marks.saturating_sub(known.marks.saturating_add(1))));
+        if count == known.count {
+            // The kubelet shows a container as running only after its hook, so the last mark is that of this start.
+            if reported == count && fault.is_some_and(|fault| fault.kind.as_str() == fault::RESTARTED) {
+                self.remember(name, KnownEnds { count, marks: known.marks.min(marks.saturating_sub(1)) });
+            }
             return None;
         }
-        if ends > reported {
-            fault = self.0.reports.explain(&planned.container, ends).await;
+        if count > reported {
+            fault = self.0.reports.explain(&planned.container, count).await;
         }
-        self.0.known_ends.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), ends);
+        self.remember(
+            name,
+            KnownEnds { count, marks: marks.min(known.marks.saturating_add(count - known.count)) },
+        );
         Some(match fault {
+            Some(fault) if fault.kind.as_str() == fault::LOST => {
+                self.give_up(ctx, &format!("the service {name} has stopped: {}", fault.message)).await
+            }
             Some(fault) if fault.kind == FaultKind::OutOfMemory => out_of_memory(
                 &format!("the service {name} ran out of memory and was killed"),
                 planned.service.memory,
@@ -169,8 +211,18 @@ impl Pod {
         }
     }
 
-    fn known_ends(&self, name: &str) -> u32 {
-        self.0.known_ends.lock().unwrap_or_else(PoisonError::into_inner).get(name).copied().unwrap_or(0)
+    fn known_ends(&self, name: &str) -> KnownEnds {
+        self.0
+            .known_ends
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(name)
+            .copied()
+            .unwrap_or_default()
+    }
+
+    fn remember(&self, name: &str, ends: KnownEnds) {
+        self.0.known_ends.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), ends);
     }
 
     fn start_count(&self, planned: &PlannedService) -> u32 {
@@ -180,5 +232,28 @@ impl Pod {
     /// The service can replace its marks with links or pipes, which count as empty.
     fn mark(&self, planned: &PlannedService, name: &str) -> String {
         read_plain(&self.volume().marks(&planned.container).join(name)).unwrap_or_default()
+    }
+}
+
+/// Whether `current` is `planned` with other values of `secrets`. Any other difference makes it another service.
+pub(super) fn differs_only_in(secrets: &[&str], planned: &Value, current: &Value) -> bool {
+    match (planned, current) {
+        (Value::Object(planned), Value::Object(current)) => {
+            planned.keys().eq(current.keys())
+                && planned.values().zip(current.values()).all(|(old, new)| differs_only_in(secrets, old, new))
+        }
+        (Value::Array(planned), Value::Array(current)) => {
+            planned.len() == current.len()
+                && planned.iter().zip(current).all(|(old, new)| differs_only_in(secrets, old, new))
+        }
+        (Value::String(planned), Value::String(current)) if planned != current => {
+            let secrets = || secrets.iter().filter(|secret| !secret.is_empty());
+            let first = secrets().filter_map(|secret| current.find(secret)).min();
+            let last = secrets().filter_map(|secret| Some(current.rfind(secret)? + secret.len())).max();
+            first.zip(last).is_some_and(|(first, last)| {
+                planned.strip_prefix(&current[..first]).is_some_and(|rest| rest.ends_with(&current[last..]))
+            })
+        }
+        _ => planned == current,
     }
 }

@@ -52,13 +52,24 @@ impl Volume {
             .map_err(about(&launcher))
     }
 
+    /// Returns whether this is the first start of the pod's worker.
+    pub(super) fn record_start(&self) -> io::Result<bool> {
+        let mark = self.root.join("started");
+        match fs::File::create_new(&mark) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(false),
+            created => created.map(|_| true).map_err(about(&mark)),
+        }
+    }
+
     /// Opens the socket that a container sees.
     pub(super) fn listen(&self, container: &str) -> io::Result<UnixListener> {
         let path = self.path(layout::SOCKETS).join(container).join(layout::SOCKET);
-        fs::remove_file(&path).ok();
-        let listener = UnixListener::bind(&path).map_err(about(&path))?;
+        // A launcher exits if its socket refuses a connection, so the socket gets its name when it listens.
+        let draft = path.with_file_name("draft");
+        let listener = UnixListener::bind(&draft).map_err(about(&draft))?;
         // The container may have another user, and only it mounts this folder.
-        fs::set_permissions(&path, Permissions::from_mode(0o777)).map(|()| listener)
+        fs::set_permissions(&draft, Permissions::from_mode(0o777))?;
+        fs::rename(&draft, &path).map(|()| listener)
     }
 
     pub(super) fn path(&self, folder: Mount) -> PathBuf {

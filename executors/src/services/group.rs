@@ -112,7 +112,7 @@ impl Group {
     pub(super) async fn failure(&self, ctx: &TaskCtx) -> Option<TaskError> {
         match (self.processes.iter().find_map(Process::failure), &self.in_pod) {
             (Some(error), _) => Some(error),
-            (None, Some((pod, services))) => Box::pin(pod.service_failure(services)).await,
+            (None, Some((pod, services))) => Box::pin(pod.service_failure(ctx, services)).await,
             (None, None) => Box::pin(self.containers.as_ref()?.failure(ctx)).await,
         }
     }

@@ -80,6 +80,9 @@ impl StepSetup {
         workdir: &Workdir,
         folder: &Folder,
     ) -> Result<(), TaskError> {
+        if let Some((pod, container)) = self.pod.as_ref().zip(self.container.as_ref()) {
+            super::unless_cancelled(ctx, pod.refresh_image(ctx, container)).await??;
+        }
         if !self.cache.is_empty()
             && let Some(container) = &mut self.container
         {

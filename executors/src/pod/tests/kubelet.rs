@@ -28,7 +28,11 @@ pub(super) struct Kubelet {
 impl Kubelet {
     /// The pod has the default image, and the service `db` unless `service` is null. No container runs yet.
     pub(super) async fn new(service: Value) -> Self {
-        let default_container: Container = serde_json::from_value(json!({ "image": "busybox" })).unwrap();
+        Self::with_image(json!({ "image": "busybox" }), service).await
+    }
+
+    pub(super) async fn with_image(image: Value, service: Value) -> Self {
+        let default_container: Container = serde_json::from_value(image).unwrap();
         let mut plan = Plan { claim: "claim-1".to_owned(), ..Plan::default() };
         plan.containers.insert(SCRIPTS.to_owned(), default_container.clone());
         plan.default_container = default_container;
@@ -156,8 +160,7 @@ async fn serve_reports(listener: TcpListener, faults: Arc<Mutex<Value>>) {
         {}
         let faults = faults.lock().unwrap().clone();
         let status = if faults.is_null() { "404 Not Found" } else { "200 OK" };
-        let body =
-            json!({ "id": "claim-1", "report": { "state": "live", "message": "pulling", "faults": faults } });
+        let body = json!({ "id": "claim-1", "report": { "state": "live", "faults": faults } });
         let answer =
             format!("HTTP/1.1 {status}\r\nconnection: close\r\ncontent-type: application/json\r\n\r\n{body}");
         stream.write_all(answer.as_bytes()).await.ok();

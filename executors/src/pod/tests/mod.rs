@@ -125,6 +125,7 @@ async fn a_step_waits_for_its_container_unless_that_cannot_start() {
     let kubelet = Kubelet::new(Value::Null).await;
     for (kind, exits, code) in [
         ("unavailable", 0, "IMAGE_UNAVAILABLE"),
+        ("pullFailing", 0, "IMAGE_UNAVAILABLE"),
         ("outOfMemory", 1, "OUT_OF_MEMORY"),
         ("exited", 1, "CONTAINER_FAILED"),
     ] {
@@ -135,7 +136,11 @@ async fn a_step_waits_for_its_container_unless_that_cannot_start() {
     assert_eq!(kubelet.run(json!({ "run": ":", "timeout": 100 })).await.unwrap_err().code, "TASK_TIMEOUT");
     let (ctx, _stop) = context();
     let attempt = kubelet.begin(&ctx, json!({ "run": ":" }));
-    logged(&ctx, "Waiting for the container of busybox: pulling").await;
+    logged(&ctx, "Waiting for the container of busybox: the machine may be pulling").await;
+    kubelet.report(SCRIPTS, "pullFailing", 0);
+    logged(&ctx, "will try the pull again: details").await;
+    kubelet.report(SCRIPTS, "blocked", 0);
+    logged(&ctx, "check the pool's template: details").await;
     let _container = kubelet.start();
     within(attempt).await.unwrap().unwrap();
 }
@@ -199,6 +204,37 @@ async fn a_terminated_launcher_exits_after_its_worker() {
     kubelet.run(json!({ "run": ":" })).await.unwrap();
     drop((kubelet.pod, kubelet.workdir));
     assert!(within(container.wait()).await.unwrap().success());
+}
+
+#[tokio::test]
+async fn no_process_of_a_container_outlives_the_worker() {
+    let kubelet = Kubelet::new(Value::Null).await;
+    let mut container = kubelet.start();
+    let connection = kubelet.pod.0.launchers[0].accept().await;
+    // Without its session, only the end of the container stops this script.
+    let argv = ["/bin/sh", "-c", "kill -9 $PPID; exec sleep 600"].map(str::to_owned).into();
+    let session = connection.start(&launcher::Request { argv, ..Default::default() }).await.unwrap();
+    assert_eq!(within(crate::process::relay_until_exit(session, tokio::io::sink())).await, None);
+    drop((kubelet.pod, kubelet.workdir));
+    assert!(within(container.wait()).await.unwrap().success());
+    assert_eq!([(); 2].map(|()| Pod::record_start(kubelet.volume.path()).unwrap()), [true, false]);
+}
+
+#[tokio::test]
+async fn a_later_step_with_pull_always_does_not_run_in_the_old_image() {
+    let kubelet = Kubelet::with_image(json!({ "image": "app", "pull": true }), Value::Null).await;
+    kubelet.pod.0.first_attempt.set(("task_0".to_owned(), 1)).unwrap();
+    let (mut old, (ctx, _stop)) = (kubelet.start_with("1"), context());
+    let attempt = kubelet.begin(&ctx, json!({ "run": format!("cd /dev; {GATE}; echo version $VERSION") }));
+    assert!(!within(old.wait()).await.unwrap().success());
+    kubelet.report(SCRIPTS, "exited", 1);
+    logged(&ctx, "Waiting for the container").await;
+    let _new = kubelet.start_with("2");
+    logged(&ctx, "waiting").await;
+    let (parallel, _stop) = context();
+    within(kubelet.begin(&parallel, json!({ "run": "touch /dev/go" }))).await.unwrap().unwrap();
+    logged(&parallel, "is not pulled again").await;
+    assert_eq!(within(attempt).await.unwrap().unwrap()["stdout"], "waiting\nversion 2\n");
 }
 
 #[tokio::test]

@@ -79,6 +79,61 @@ async fn each_end_of_a_service_fails_one_step_and_the_next_waits_for_its_return(
 }
 
 #[tokio::test]
+async fn a_service_that_crashed_before_its_hook_counts_as_started_again() {
+    for is_back_before_the_report in [false, true] {
+        let kubelet = Kubelet::new(json!({ "image": "db", "readyTimeout": 5000 })).await;
+        kubelet.report(SERVICE, if is_back_before_the_report { "restarted" } else { "exited" }, 1);
+        if is_back_before_the_report {
+            kubelet.start_service().await;
+        }
+        assert!(error_of(&kubelet).await.contains("has stopped"));
+        if !is_back_before_the_report {
+            kubelet.start_service().await;
+        }
+        awaited(&kubelet, &context().0).await.unwrap();
+        kubelet.start_service().await;
+        assert!(error_of(&kubelet).await.contains("has ended"));
+    }
+}
+
+#[tokio::test]
+async fn a_service_that_its_machine_has_killed_is_no_verdict() {
+    let (kubelet, (ctx, _stop)) = (Kubelet::new(json!({ "image": "db" })).await, context());
+    kubelet.report(SERVICE, "lost", 1);
+    tokio::select! {
+        result = awaited(&kubelet, &ctx) => panic!("{result:?}"),
+        reason = kubelet.pod.given_up() => assert!(reason.contains("the service db has stopped")),
+    }
+}
+
+#[tokio::test]
+async fn a_later_step_is_told_that_its_service_is_not_pulled_again() {
+    let (kubelet, (ctx, _stop)) = (Kubelet::new(json!({ "image": "db", "pull": true })).await, context());
+    kubelet.pod.0.first_attempt.set(("task_0".to_owned(), 1)).unwrap();
+    kubelet.start_service().await;
+    awaited(&kubelet, &ctx).await.unwrap();
+    logged(&ctx, "its image is not pulled again").await;
+}
+
+#[test]
+fn a_changed_secret_does_not_make_another_service() {
+    let planned = json!({ "image": "db", "env": { "URL": "pg://old@a", "MODE": "a" } });
+    for (env, is_same) in [
+        (json!({ "URL": "pg://secret@a", "MODE": "a" }), true),
+        (json!({ "URL": "pg://secret@b", "MODE": "a" }), false),
+        (json!({ "URL": "pg://secret@a", "MODE": "b" }), false),
+        (json!({ "URL": "pg://secret@a" }), false),
+    ] {
+        let current = json!({ "image": "db", "env": env });
+        assert_eq!(
+            crate::pod::services::differs_only_in(&["secret"], &planned, &current),
+            is_same,
+            "{current}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn the_hook_of_a_needed_service_waits_until_it_is_ready_or_its_time_is_over() {
     let (kubelet, listener) =
         (Kubelet::new(json!({ "image": "db" })).await, TcpListener::bind("127.0.0.1:0").await);
