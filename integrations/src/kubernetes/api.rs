@@ -15,14 +15,15 @@ const ANSWER_BYTES_MAX: usize = 256 << 20;
 /// A list of Secrets then lacks their contents.
 const ONLY_METADATA: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 /// The API server answers these with 400 or 403, like a missing right or a full quota, which may pass.
-const POLICY_WORDS: [&str; 6] = [
+const POLICY_WORDS: [&str; 5] = [
     "violates PodSecurity",
     "denied the request",
     "ValidatingAdmissionPolicy",
-    "failed quota",
     "usage per Container",
     "usage per Pod",
 ];
+/// A quota or a `LimitRange` asks for more than the defaults of a container.
+const RESOURCES_WORDS: [&str; 4] = ["failed quota", "minimum cpu", "minimum memory", "No limit is specified"];
 
 #[derive(Clone, Copy)]
 pub(super) enum Kind {
@@ -39,6 +40,8 @@ pub(super) enum Failure {
     Refused(String),
     #[error("the namespace has no quota left: {0}")]
     Quota(String),
+    #[error("the pool's template needs `resources` for `worker` and `step`: {0}")]
+    Resources(String),
     /// An outage, or a fault that the operator can correct.
     #[error("the pool cannot use Kubernetes: {0}")]
     Unusable(String),
@@ -195,6 +198,7 @@ fn classify(status: StatusCode, body: &Value) -> Failure {
     match status.as_u16() {
         409 if body["reason"] == "AlreadyExists" => Failure::Exists,
         403 if message.contains("exceeded quota") => Failure::Quota(message),
+        403 if RESOURCES_WORDS.iter().any(|words| message.contains(words)) => Failure::Resources(message),
         413 | 422 => Failure::Refused(message),
         400 | 403 if POLICY_WORDS.iter().any(|words| message.contains(words)) => Failure::Refused(message),
         _ => Failure::Unusable(message),
@@ -212,6 +216,9 @@ mod tests {
             (400, "admission webhook \"w\" denied the request: no", "this job cannot"),
             (422, "Pod \"a\" is invalid", "this job cannot"),
             (403, "pods \"a\" is forbidden: exceeded quota: q", "the namespace has no quota"),
+            (403, "failed quota: q: must specify limits.memory for: script-1", "the pool's template"),
+            (403, "minimum cpu usage per Container is 100m, but request is 10m", "the pool's template"),
+            (403, "maximum cpu usage per Container is 2, but limit is 8", "this job cannot"),
             (403, "pods is forbidden: User \"u\" cannot create resource \"pods\"", "the pool cannot"),
             (403, "error looking up service account jobs/default", "the pool cannot"),
             (400, "strict decoding error: unknown field \"spec.nodeSelecter\"", "the pool cannot"),

@@ -19,6 +19,12 @@ use serde_json::{Value, json};
 use self::template::{Template, merge};
 
 pub(super) const WORKER_CONTAINER: &str = "worker";
+pub(super) const SCRIPT_PREFIX: &str = "script-";
+pub(super) const SERVICE_PREFIX: &str = "service-";
+/// The cluster keeps the faults of this many containers.
+const CONTAINERS_MAX: usize = 64;
+/// Without requests, a machine takes any number of these containers, and a quota on requests rejects the pod.
+const STEP_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 /// A volume of this name in the template replaces the default.
 const JOB_VOLUME: &str = "orc-job";
 const SHARED_MEMORY_VOLUME: &str = "orc-shm";
@@ -113,8 +119,15 @@ fn plan(claim: &str, job: &ClaimedJob, settings: &PodSettings) -> Result<Plan, S
     let mut containers = BTreeMap::new();
     for container in job.containers.iter().chain(job.has_plain_script.then_some(&default_container)) {
         if !containers.values().any(|known| known == container) {
-            containers.insert(format!("script-{}", containers.len() + 1), container.clone());
+            containers.insert(format!("{SCRIPT_PREFIX}{}", containers.len() + 1), container.clone());
         }
+    }
+    let count = containers.len() + job.services.len();
+    if count > CONTAINERS_MAX {
+        return Err(format!(
+            "it has {count} different `image` settings and services, and a pod takes at most {CONTAINERS_MAX}: \
+             give some of its steps a `workspace` of their own"
+        ));
     }
     let (mut services, mut ports) = (BTreeMap::new(), BTreeMap::new());
     for (index, (name, service)) in job.services.iter().enumerate() {
@@ -124,7 +137,7 @@ fn plan(claim: &str, job: &ClaimedJob, settings: &PodSettings) -> Result<Plan, S
                  ports: let one listen on another port, or put them into two jobs"
             ));
         }
-        let container = format!("service-{}", index + 1);
+        let container = format!("{SERVICE_PREFIX}{}", index + 1);
         services.insert(name.clone(), PlannedService { container, service: service.clone() });
     }
     let (omitted_services, env) = (job.omitted_services.clone(), settings.env.clone());
@@ -303,6 +316,12 @@ impl Builder<'_> {
         for (resource, amount) in memory.map(|bytes| ("memory", bytes.to_string())).into_iter().chain(cpu) {
             let amounts = json!({ resource: amount });
             merge(&mut container, &json!({ "resources": { "requests": amounts, "limits": amounts } }));
+        }
+        for (resource, amount) in STEP_REQUESTS {
+            // Kubernetes takes a limit without a request for both.
+            if ["requests", "limits"].iter().all(|side| container["resources"][side][resource].is_null()) {
+                merge(&mut container, &json!({ "resources": { "requests": { resource: amount } } }));
+            }
         }
         Ok(container)
     }

@@ -14,6 +14,8 @@ const REFUSED: [(&str, &str); 3] = [
     ("hostPID", "a script could read the tokens of workers"),
     ("hostNetwork", "a script would reach the services of other jobs"),
 ];
+/// With a label that begins like this, a cloud gives the pod an identity.
+const IDENTITY_LABELS: [&str; 2] = ["azure.workload.identity/", "aadpodidbinding"];
 /// The fields of `worker` and `step` that the bridge needs for itself.
 const RESERVED: [&str; 6] = ["command", "args", "lifecycle", "startupProbe", "workingDir", "restartPolicy"];
 
@@ -65,9 +67,14 @@ impl Template {
         Ok(Self { pod: json!({ "metadata": metadata, "spec": spec }), worker, step, grace_seconds })
     }
 
-    /// Keeps the operator's credentials from the code of a fork.
+    /// Keeps the operator's credentials, and the pool's identity in a cloud, from the code of a fork.
     pub(super) fn confine(&mut self) {
-        self.pod["spec"]["automountServiceAccountToken"] = false.into();
+        let spec = json!({ "automountServiceAccountToken": false, "serviceAccountName": null, "serviceAccount": null });
+        merge(&mut self.pod, &json!({ "metadata": { "annotations": null }, "spec": spec }));
+        // The other labels stay, because a NetworkPolicy may select the pod by them.
+        if let Some(labels) = self.pod.pointer_mut("/metadata/labels").and_then(Value::as_object_mut) {
+            labels.retain(|name, _| !IDENTITY_LABELS.iter().any(|start| name.starts_with(start)));
+        }
         let context = json!({ "allowPrivilegeEscalation": false, "privileged": false });
         merge(&mut self.step, &json!({ "env": null, "envFrom": null, "securityContext": context }));
     }

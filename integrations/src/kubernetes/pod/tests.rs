@@ -46,6 +46,32 @@ fn each_distinct_setting_gets_one_container_with_its_resources() {
 }
 
 #[test]
+fn a_container_requests_a_little_of_each_resource_that_it_does_not_name() {
+    let job = json!({ "hasPlainScript": true, "services": { "db": { "image": "db" } } });
+    let small = json!({ "requests": { "cpu": "10m", "memory": "32Mi" } });
+    assert_eq!(each(&spec(job.clone(), Value::Null)["containers"], "resources")[1..], [&small, &small]);
+    let step = json!({ "name": "step", "resources": { "limits": { "memory": "1Gi" } } });
+    let spec = spec(job, json!({ "spec": { "containers": [step] } }));
+    assert_eq!(spec["containers"][1]["resources"]["requests"], json!({ "cpu": "10m" }));
+}
+
+#[test]
+fn a_fork_does_not_get_the_cloud_identity_of_its_pool() {
+    let template = json!({
+        "metadata": {
+            "labels": { "azure.workload.identity/use": "true", "team": "a" },
+            "annotations": { "iam.amazonaws.com/role": "identity" },
+        },
+        "spec": { "serviceAccountName": "identity", "serviceAccount": "identity" },
+    });
+    for (is_confined, count) in [(false, 4), (true, 0)] {
+        let pod = built(json!({ "isConfined": is_confined }), template.clone()).unwrap().pod;
+        assert_eq!(pod.to_string().matches("identity").count(), count, "{pod}");
+        assert_eq!(pod["metadata"]["labels"]["team"], "a");
+    }
+}
+
+#[test]
 fn only_the_worker_gets_the_token_and_the_whole_volume() {
     let db = json!({ "image": "db", "env": { "PASSWORD": "hidden-password" }, "ready": "ping hidden-ready" });
     let job = json!({ "credential": "hidden-token", "hasPlainScript": true, "services": { "db": db } });
@@ -122,6 +148,7 @@ fn a_job_that_fits_no_pod_is_refused_with_the_reason() {
         merge(&mut service, &fields);
         service
     };
+    let many = Vec::from_iter((0..65).map(|tag| json!({ "image": format!("a:{tag}") })));
     let on_port = service(json!({ "port": 80 }));
     for (job, expected) in [
         (json!({ "services": { "a": on_port, "b": on_port } }), "a and b both have the port 80"),
@@ -134,6 +161,7 @@ fn a_job_that_fits_no_pod_is_refused_with_the_reason() {
         (json!({ "containers": [{ "image": "a", "user": "1:-1" }] }), "not `1:-1`"),
         (json!({ "containers": [{ "image": "a", "gpus": "all" }] }), "not `all`"),
         (json!({ "containers": [{ "image": "a", "gpus": "1" }], "isConfined": true }), "closed to forks"),
+        (json!({ "containers": many }), "65 different `image` settings"),
         (json!({ "containers": [{ "image": "" }] }), "not the name of an image"),
     ] {
         let error = built(job, Value::Null).unwrap_err();
