@@ -10,6 +10,7 @@ from cluster import Manifest
 
 REDIS = ["redis-server", "--protected-mode", "no", "--save", ""]
 MISSING = "localhost/missing:1"
+INVALID = "localhost/Capital:1"
 
 
 def passed(release: Release, run_id: str) -> str:
@@ -91,7 +92,7 @@ def test_a_step_that_its_pod_cannot_serve_says_why(release: Release) -> None:
     never = {"image": images.REDIS, "ready": "echo not yet; false", "readyTimeout": "3s"}
     chosen = {"id": "choose", "run": f"echo image={images.BASH} >> $ORC_OUTPUT"}
     cases: list[tuple[list[Manifest], list[str]]] = [
-        ([step | {"services": {"db": {"image": MISSING}}}], ["IMAGE_UNAVAILABLE", MISSING]),
+        ([step | {"services": {"db": {"image": INVALID}}}], ["IMAGE_UNAVAILABLE", INVALID]),
         ([step | {"services": {"db": crash}}], ["SERVICE_FAILED", "no license"]),
         ([step | {"services": {"db": never}}], ["SERVICE_FAILED", "exit code 1: not yet"]),
         ([chosen, step | {"image": "${{ steps.choose.outputs.image }}"}], ["NOT_IN_POD", images.BASH]),

@@ -15,7 +15,9 @@ TRUE = {"image": images.BUSYBOX, "run": "true"}
 
 def test_a_pod_that_cannot_start_says_why(release: Release) -> None:
     pool.install(release)
-    missing = pool.start(release, {"image": "localhost/missing:1", "run": "true"})
+    empty = ["python3", "-m", "http.server", "--bind", "127.0.0.1", "--directory", "{folder}", "{port}"]
+    # No registry listens at this address, as during an outage.
+    unreachable = pool.start(release, {"image": "localhost/missing:1", "run": "true"})
     root = pool.start(release, {"image": {"name": images.BUSYBOX, "user": "root"}, "run": "true"})
     large = pool.start(
         release, {"image": {"name": images.BUSYBOX, "memory": "4000GiB"}, "run": "true", "timeout": "1s"}
@@ -23,18 +25,23 @@ def test_a_pod_that_cannot_start_says_why(release: Release) -> None:
     labelled = pool.start(release, {**TRUE, "labels": {"os": "mac"}})
     sandboxed = pool.start(release, {"run": "true", "sandbox": True})
     skipped = pool.start(release, TRUE, {"if": "false", "image": "localhost/missing:1", "run": "true"}, workspace=True)
+    with pool.server(release.kubernetes, *empty) as (_, port):
+        missing = pool.start(release, {"image": f"127.0.0.1:{port}/missing:1", "run": "true"})
+        pool.ended(release, missing)
+    release.kubernetes.until("the log has the cause", lambda: "connection refused" in release.orc("logs", unreachable))
     pool.wait_for_reason(release, labelled, "os=mac")
     pool.wait_for_reason(release, sandboxed, "can start a sandbox")
     pool.wait_for_reason(release, large, "Insufficient memory")
     assert pool.ended(release, skipped)["status"] == "completed"
     for run_id, code, text in (
-        (missing, "IMAGE_UNAVAILABLE", "localhost/missing:1"),
+        (missing, "IMAGE_UNAVAILABLE", "missing:1: not found"),
         (root, "POOL_REFUSED", "PodSecurity"),
     ):
         error = pool.ended(release, run_id)["error"]
         assert (error["code"], text in error["message"]) == (code, True), error
-    assert release.read("runs", "get", large)["endedAt"] is None
-    release.orc("runs", "cancel", large)
+    for run_id in (large, unreachable):
+        assert release.read("runs", "get", run_id)["endedAt"] is None
+        release.orc("runs", "cancel", run_id)
     pool.wait_until_clean(release)
 
 

@@ -6,7 +6,7 @@
 //! | a claim has | the report is |
 //! |---|---|
 //! | a pod | the [status](super::status) of that pod |
-//! | no pod, but it had one or a worker | `ended` |
+//! | no pod, but it had one or a worker | `vanished`, unless that pod was seen to end |
 //! | a pod that Kubernetes has not accepted | `live` with the cause, or `refused` if that cause is final |
 //! | none of these | absent, so the answer describes its job |
 //!
@@ -19,7 +19,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     convert::Infallible,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use futures::future::join_all;
@@ -37,7 +37,7 @@ use tokio::time::sleep;
 use super::{
     api::{Api, Failure, Kind},
     pod::{self, PodSettings},
-    status,
+    status::History,
 };
 use crate::Error;
 
@@ -45,6 +45,9 @@ use crate::Error;
 const WAIT_WITH_CLAIMS: Duration = Duration::from_secs(1);
 const WAIT_IDLE: Duration = Duration::from_secs(20);
 const CALLS_AT_ONCE: usize = 8;
+/// Half of the default of `limits.body`. A longer request could fail, with the reports about all claims.
+const REPORTS_BYTES_MAX: usize = 512 << 10;
+const SHORT_MESSAGE_BYTES: usize = 200;
 
 type Pods = BTreeMap<String, Value>;
 
@@ -56,7 +59,7 @@ pub(super) struct Pool<'a> {
     /// The cluster's last answer.
     claims: Vec<Claim>,
     /// The claims that have had a pod.
-    started: BTreeSet<String>,
+    started: BTreeMap<String, History>,
     /// The claims whose pod Kubernetes has not accepted, in the order of their next tries.
     unstarted: VecDeque<Start>,
     /// Whether a Secret may have outlived its claim.
@@ -115,9 +118,17 @@ impl<'a> Pool<'a> {
     async fn round(&mut self) -> Result<(), orc_client::Error> {
         let pods = self.api.list(Kind::Pod).await.map(by_name);
         let mut request = ReportClaims::default();
-        let reports =
-            self.claims.iter().filter_map(|claim| Some((claim.id.clone(), self.report(claim, &pods)?)));
-        request.reports = reports.collect();
+        for claim in &self.claims {
+            let report = match pods.as_ref().ok().and_then(|pods| pods.get(&claim.id)) {
+                Some(pod) => {
+                    let history = self.started.entry(claim.id.clone()).or_default();
+                    Some(history.report(pod, claim.has_worker, Instant::now()))
+                }
+                None => self.report_without_pod(claim, pods.as_ref().err()),
+            };
+            request.reports.extend(report.map(|report| (claim.id.clone(), report)));
+        }
+        shorten(&mut request.reports);
         let has_leftovers = self.may_have_leftovers || !pods.as_ref().is_ok_and(Pods::is_empty);
         request.wait =
             Some(if self.claims.is_empty() && !has_leftovers { WAIT_IDLE } else { WAIT_WITH_CLAIMS }.into());
@@ -126,9 +137,12 @@ impl<'a> Pool<'a> {
         let live = BTreeSet::from_iter(claims.iter().map(|claim| claim.id.clone()));
         self.may_have_leftovers |= self.claims.iter().any(|claim| !live.contains(&claim.id));
         self.claims = claims;
-        self.started.extend(pods.iter().flat_map(Pods::keys).cloned());
-        self.started.retain(|claim| live.contains(claim));
-        self.unstarted.retain(|start| live.contains(&start.claim) && !self.started.contains(&start.claim));
+        for claim in pods.iter().flat_map(Pods::keys) {
+            self.started.entry(claim.clone()).or_default();
+        }
+        self.started.retain(|claim, _| live.contains(claim));
+        self.unstarted
+            .retain(|start| live.contains(&start.claim) && !self.started.contains_key(&start.claim));
         self.start_pods(pods.as_ref().err()).await;
         if let Ok(pods) = &pods {
             self.may_have_leftovers = self.delete_leftovers(pods, &live).await.is_err();
@@ -136,21 +150,21 @@ impl<'a> Pool<'a> {
         Ok(())
     }
 
-    fn report(&self, claim: &Claim, pods: &Result<Pods, Failure>) -> Option<ClaimReport> {
-        let has_started = claim.has_worker || self.started.contains(&claim.id);
+    fn report_without_pod(&self, claim: &Claim, outage: Option<&Failure>) -> Option<ClaimReport> {
+        let history = self.started.get(&claim.id);
+        let has_started = claim.has_worker || history.is_some();
         let failure = self
             .unstarted
             .iter()
             .find(|start| start.claim == claim.id)
             .and_then(|start| start.failure.as_ref());
-        Some(match (pods, failure) {
-            (Ok(pods), _) if let Some(pod) = pods.get(&claim.id) => status::report(pod),
-            (Ok(_), _) if has_started => ClaimReport::new(ClaimState::Ended, "its pod was deleted"),
+        Some(match (outage, failure) {
+            (None, _) if has_started => history.unwrap_or(&History::default()).report_missing(),
             (_, Some(refusal @ Failure::Refused(_))) => {
                 ClaimReport::new(ClaimState::Refused, refusal.to_string())
             }
             (_, Some(failure)) => ClaimReport::new(ClaimState::Live, failure.to_string()),
-            (Err(outage), None) if has_started => {
+            (Some(outage), None) if has_started => {
                 let mut report = ClaimReport::new(ClaimState::Live, outage.to_string());
                 report.faults = claim.report.as_ref().map(|last| last.faults.clone()).unwrap_or_default();
                 report
@@ -172,7 +186,7 @@ impl<'a> Pool<'a> {
             }
         }
         let jobs = self.claims.iter_mut().filter_map(|claim| Some((claim.id.clone(), claim.job.take()?)));
-        let jobs = jobs.filter(|(claim, _)| !self.started.contains(claim));
+        let jobs = jobs.filter(|(claim, _)| !self.started.contains_key(claim));
         let mut new = Vec::from_iter(jobs.map(|(claim, job)| Start {
             claim,
             job,
@@ -188,7 +202,7 @@ impl<'a> Pool<'a> {
     fn note(&mut self, start: Start) {
         match start.failure {
             Some(_) => self.unstarted.push_back(start),
-            None => _ = self.started.insert(start.claim),
+            None => _ = self.started.entry(start.claim).or_default(),
         }
     }
 
@@ -216,22 +230,42 @@ impl<'a> Pool<'a> {
     }
 
     async fn delete_leftovers(&self, pods: &Pods, live: &BTreeSet<String>) -> Result<(), Failure> {
-        self.delete(Kind::Pod, pods, live).await?;
+        let of_pods = self.delete(Kind::Pod, pods, live).await;
         if self.may_have_leftovers {
             self.delete(Kind::Secret, &by_name(self.api.list(Kind::Secret).await?), live).await?;
         }
-        Ok(())
+        of_pods
     }
 
+    /// An object that cannot be deleted does not keep the others.
     async fn delete(&self, kind: Kind, objects: &Pods, live: &BTreeSet<String>) -> Result<(), Failure> {
         let is_left = |(name, object): &(&String, &Value)| {
             !live.contains(*name) && object["metadata"]["deletionTimestamp"].is_null()
         };
+        let mut result = Ok(());
         for left in Vec::from_iter(objects.iter().filter(is_left)).chunks(CALLS_AT_ONCE) {
             let deleted = join_all(left.iter().map(|(name, _)| self.api.delete(kind, name))).await;
-            deleted.into_iter().collect::<Result<(), _>>()?;
+            result = deleted.into_iter().fold(result, Result::and);
         }
-        Ok(())
+        result
+    }
+}
+
+/// If the reports are too long together, each one keeps only its share: first the details go, and then faults.
+fn shorten(reports: &mut BTreeMap<String, ClaimReport>) {
+    let length = |report: &ClaimReport| serde_json::to_vec(report).expect("a report serializes").len();
+    if reports.values().map(length).sum::<usize>() <= REPORTS_BYTES_MAX {
+        return;
+    }
+    let share = REPORTS_BYTES_MAX / reports.len();
+    for report in reports.values_mut().filter(|report| length(report) > share) {
+        report.message.truncate(report.message.floor_char_boundary(SHORT_MESSAGE_BYTES));
+        // The cluster could not hide a part of a secret in a service's output.
+        report
+            .faults
+            .values_mut()
+            .for_each(|fault| "see the status of the pod".clone_into(&mut fault.message));
+        while length(report) > share && report.faults.pop_last().is_some() {}
     }
 }
 
@@ -240,4 +274,25 @@ fn by_name(objects: Vec<Value>) -> Pods {
         .into_iter()
         .filter_map(|object| Some((object["metadata"]["name"].as_str()?.to_owned(), object)))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use orc_client::wire::pools::{ContainerFault, FaultKind};
+
+    use super::*;
+
+    #[test]
+    fn long_reports_do_not_stop_the_pool() {
+        let mut long = ClaimReport::new(ClaimState::Live, "é".repeat(5_000));
+        let fault = ContainerFault::new(FaultKind::Exited, "x".repeat(900), 1);
+        long.faults.extend((0..64).map(|number| (format!("service-{number}"), fault.clone())));
+        let mut short = ClaimReport::new(ClaimState::Live, "");
+        short.faults.insert("service-1".to_owned(), fault);
+        let mut reports = BTreeMap::from_iter((0..200).map(|number| (format!("job-{number}"), long.clone())));
+        reports.insert("short".to_owned(), short.clone());
+        shorten(&mut reports);
+        assert!(serde_json::to_vec(&reports).unwrap().len() <= REPORTS_BYTES_MAX + 10_000);
+        assert!(reports["short"] == short && !reports["job-0"].faults.is_empty());
+    }
 }

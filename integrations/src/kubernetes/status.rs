@@ -1,85 +1,227 @@
 //! Turns the status of a pod into a report about its claim.
+//!
+//! `ended` lets the next deployment begin, so it needs the kubelet's word that neither the worker nor a script runs. A
+//! missing pod or the phase `Failed` is no such word, because the control plane causes both for a machine that is cut
+//! off. Every other end is reported as `vanished`, which also ends a claim whose worker has not connected.
+//!
+//! Each new message is a write to the cluster, so messages have no times and no counts.
+
+#[cfg(test)]
+mod tests;
+
+use std::time::{Duration, Instant};
 
 use orc_client::wire::pools::{ClaimReport, ClaimState, ContainerFault, FaultKind};
+use orc_internal::pod::fault;
 use serde_json::Value;
 
-use super::pod::WORKER_CONTAINER;
+use super::pod::{SCRIPT_PREFIX, SERVICE_PREFIX, WORKER_CONTAINER};
 
-/// The reasons for which a container waits because of its image.
-const UNAVAILABLE: [&str; 6] = [
-    "ErrImagePull",
-    "ImagePullBackOff",
-    "ErrImageNeverPull",
-    "InvalidImageName",
-    "CreateContainerConfigError",
-    "CreateContainerError",
+/// With any other reason, the kubelet has lost sight of a container, and has not seen it end.
+const SEEN_ENDS: [&str; 5] = ["Completed", "Error", "OOMKilled", "StartError", "ContainerCannotRun"];
+/// What the container runtimes say about an image that is missing or denied. No name of an image has a space.
+const FINAL_PULL_WORDS: [&str; 12] = [
+    ": not found",
+    "code = NotFound",
+    "404 Not Found",
+    "manifest unknown",
+    "name unknown",
+    "no match for platform",
+    "access denied",
+    " denied: ",
+    " unauthorized: ",
+    "401 Unauthorized",
+    "403 Forbidden",
+    "no basic auth credentials",
 ];
+/// How long a worker may run without connecting.
+const CONNECT_WITHIN: Duration = Duration::from_mins(3);
 /// How much of the end of a container's output a report has.
 const OUTPUT_BYTES_MAX: usize = 800;
 
-pub(super) fn report(pod: &Value) -> ClaimReport {
-    let status = &pod["status"];
-    let containers = || list(&status["containerStatuses"]);
-    let worker = containers().find(|container| container["name"] == WORKER_CONTAINER);
-    if matches!(text(&status["phase"]), "Failed" | "Succeeded") {
-        let cause =
-            [&status["message"], &status["reason"]].into_iter().map(text).find(|cause| !cause.is_empty());
-        let cause = cause.map(str::to_owned).or_else(|| worker.and_then(last_end).map(describe_end));
-        return ClaimReport::new(
-            ClaimState::Ended,
-            format!("its pod has ended: {}", cause.unwrap_or_default()),
-        );
-    }
-    let prepare = list(&status["initContainerStatuses"]);
-    let failed = prepare.clone().filter_map(last_end).find(|end| end["exitCode"] != 0);
-    if let Some(end) = worker.and_then(last_end).or(failed.filter(|_| !worker.is_some_and(is_running))) {
-        return ClaimReport::new(ClaimState::Ended, format!("its worker {}", describe_end(end)));
-    }
-    let unplaced = condition(status, "PodScheduled", "False").map(|condition| text(&condition["message"]));
-    let waiting = prepare.chain(worker).find_map(unavailable);
-    let message = match (unplaced, waiting) {
-        (Some(cause), _) => format!("no machine can take its pod: {cause}"),
-        (None, Some(cause)) => format!("the worker's container cannot start: {cause}"),
-        (None, None) => String::new(),
-    };
-    let mut report = ClaimReport::new(ClaimState::Live, message);
-    // A container that ends with its pod has no fault of its own.
-    if pod["metadata"]["deletionTimestamp"].is_null()
-        && condition(status, "DisruptionTarget", "True").is_none()
-    {
-        let others = containers().filter(|container| container["name"] != WORKER_CONTAINER);
-        report.faults.extend(others.filter_map(|own| Some((text(&own["name"]).to_owned(), fault(own)?))));
-    }
-    report
+/// What earlier lists have shown of one pod.
+#[derive(Default)]
+pub(super) struct History {
+    last: Option<ClaimReport>,
+    stop_cause: Option<String>,
+    worker_runs_since: Option<Instant>,
 }
 
-fn fault(container: &Value) -> Option<ContainerFault> {
-    let Some(end) = last_end(container) else {
-        return unavailable(container).map(|cause| ContainerFault::new(FaultKind::Unavailable, cause, 0));
-    };
-    let kind = match text(&end["reason"]) {
-        "OOMKilled" => FaultKind::OutOfMemory,
-        // The kubelet has lost sight of the container, so its program is not known to have failed.
-        "ContainerStatusUnknown" | "Unknown" => return None,
-        _ => FaultKind::Exited,
-    };
+impl History {
+    pub(super) fn report(&mut self, pod: &Value, has_worker: bool, now: Instant) -> ClaimReport {
+        self.stop_cause = stop_cause(pod).or(self.stop_cause.take());
+        let report = match self.end(pod, has_worker) {
+            Some(end) => end,
+            None if has_worker => self.live(pod, String::new()),
+            None => self.before_connection(pod, now),
+        };
+        self.last.insert(report).clone()
+    }
+
+    pub(super) fn report_missing(&self) -> ClaimReport {
+        self.last.clone().filter(|last| last.state != ClaimState::Live).unwrap_or_else(|| {
+            let cause = self.stop_cause.as_ref().map(|cause| format!(": {cause}")).unwrap_or_default();
+            ClaimReport::new(ClaimState::Vanished, format!("its pod was deleted{cause}"))
+        })
+    }
+
+    fn end(&self, pod: &Value, has_worker: bool) -> Option<ClaimReport> {
+        let (status, worker) = (&pod["status"], container(pod, WORKER_CONTAINER));
+        // A worker that the kubelet starts again exits at once with 0, so a failure is the end that matters.
+        let is_failure = |end: &&Value| end["exitCode"] != 0;
+        let of_worker = ends(worker).find(is_failure).or_else(|| ends(worker).next());
+        let of_init =
+            list(&status["initContainerStatuses"]).filter_map(|init| ends(init).next()).find(is_failure);
+        let end = of_worker.or(of_init.filter(|_| !is_running(worker)));
+        let is_over =
+            matches!(text(&status["phase"]), "Failed" | "Succeeded") || (is_deleted(pod) && !has_worker);
+        if end.is_none() && !is_over {
+            return None;
+        }
+        let stop = match &self.stop_cause {
+            Some(cause) => Some(format!("{} was stopped: {cause}", subject(pod))),
+            None if is_deleted(pod) => Some(format!("{} was deleted", subject(pod))),
+            None => end.is_none().then(|| format!("{} has ended", subject(pod))),
+        };
+        let parts = stop.into_iter().chain(end.map(|end| format!("its worker {}", describe_end(end))));
+        let mut scripts = list(&pod["spec"]["containers"])
+            .map(|spec| text(&spec["name"]))
+            .filter(|name| name.starts_with(SCRIPT_PREFIX));
+        let is_sure =
+            of_worker.is_some() && is_stopped(worker) && scripts.all(|name| is_stopped(container(pod, name)));
+        let state = if is_sure { ClaimState::Ended } else { ClaimState::Vanished };
+        Some(ClaimReport::new(state, Vec::from_iter(parts).join("; ")))
+    }
+
+    fn before_connection(&mut self, pod: &Value, now: Instant) -> ClaimReport {
+        let (status, worker, subject) = (&pod["status"], container(pod, WORKER_CONTAINER), subject(pod));
+        let [name, namespace] = ["name", "namespace"].map(|field| text(&pod["metadata"][field]));
+        let mut own = list(&status["initContainerStatuses"]).chain([worker]);
+        let message = if is_running(worker) {
+            if now - *self.worker_runs_since.get_or_insert(now) >= CONNECT_WITHIN {
+                let advice = "Check that the pods can reach the bridge's --addr";
+                let message =
+                    format!("{subject} has run for {CONNECT_WITHIN:?} without connecting. {advice}");
+                return ClaimReport::new(ClaimState::Vanished, message);
+            }
+            format!("{subject} runs but has not connected. See `kubectl logs -n {namespace} {name}`")
+        } else if let Some(unplaced) = condition(status, "PodScheduled", "False") {
+            format!("no machine can take {subject}: {}", text(&unplaced["message"]))
+        } else if pod["spec"]["nodeName"].is_null() {
+            format!("{subject} waits for a machine")
+        } else if let Some((_, cause)) = own.find_map(obstacle) {
+            format!("{subject} cannot start its worker: {cause}")
+        } else {
+            // Only the pod's events tell these apart.
+            format!(
+                "{subject} waits for its volumes, its network or an image. See `kubectl describe pod -n {namespace} {name}`"
+            )
+        };
+        self.live(pod, message)
+    }
+
+    fn live(&self, pod: &Value, message: String) -> ClaimReport {
+        let mut report = ClaimReport::new(ClaimState::Live, message);
+        // A container that ends with its pod has no fault of its own.
+        if is_deleted(pod) || condition(&pod["status"], "DisruptionTarget", "True").is_some() {
+            return report;
+        }
+        for spec in list(&pod["spec"]["containers"]) {
+            let name = text(&spec["name"]);
+            if name.starts_with(SCRIPT_PREFIX) || name.starts_with(SERVICE_PREFIX) {
+                let earlier = self.last.as_ref().and_then(|last| last.faults.get(name));
+                let fault = fault_of(spec, container(pod, name), earlier);
+                report.faults.extend(fault.map(|fault| (name.to_owned(), fault)));
+            }
+        }
+        report
+    }
+}
+
+fn fault_of(spec: &Value, container: &Value, earlier: Option<&ContainerFault>) -> Option<ContainerFault> {
+    let end = ends(container).next();
     let restarts =
         container["restartCount"].as_u64().and_then(|count| u32::try_from(count).ok()).unwrap_or(0);
-    Some(ContainerFault::new(
-        kind,
-        format!("it {}", describe_end(end)),
-        restarts + u32::from(!is_running(container)),
-    ))
+    let exits = restarts.saturating_add(u32::from(end.is_some() && !is_running(container)));
+    if let Some((kind, cause)) = obstacle(container) {
+        // Before Kubernetes 1.32, the pause between two pulls does not repeat the error.
+        let is_pause = cause.starts_with("Back-off pulling");
+        let is_of_pull = |fault: &&ContainerFault| fault.kind == FaultKind::Unavailable || fault.kind == kind;
+        let earlier = earlier.filter(is_of_pull).filter(|earlier| is_pause && earlier.exits == exits);
+        return Some(earlier.cloned().unwrap_or_else(|| ContainerFault::new(kind, cause, exits)));
+    }
+    let end = end?;
+    let (kind, note) = match text(&end["reason"]) {
+        "OOMKilled" if spec["resources"]["limits"]["memory"].is_null() => {
+            (fault::LOST.into(), "it has no memory limit, so its machine lacked memory, and ")
+        }
+        "OOMKilled" => (FaultKind::OutOfMemory, ""),
+        reason if !SEEN_ENDS.contains(&reason) => (fault::LOST.into(), ""),
+        _ if is_running(container) => (fault::RESTARTED.into(), ""),
+        _ => (FaultKind::Exited, ""),
+    };
+    Some(ContainerFault::new(kind, format!("{note}it {}", describe_end(end)), exits))
+}
+
+/// Why the kubelet cannot start a container.
+fn obstacle(container: &Value) -> Option<(FaultKind, String)> {
+    let waiting = &container["state"]["waiting"];
+    let (reason, message) = (text(&waiting["reason"]), text(&waiting["message"]));
+    let kind = match reason {
+        "InvalidImageName" | "ErrImageNeverPull" | "SignatureValidationFailed" => FaultKind::Unavailable,
+        "CreateContainerConfigError" | "CreateContainerError" => fault::BLOCKED.into(),
+        "ErrImagePull" | "ImagePullBackOff" | "RegistryUnavailable" | "ImageInspectError" => {
+            // The first two reasons alternate, with the same cause.
+            let cause = message.split_once("ErrImagePull: ").map_or(message, |(_, cause)| cause);
+            let is_final = FINAL_PULL_WORDS.iter().any(|words| cause.contains(words));
+            let kind = if is_final { FaultKind::Unavailable } else { fault::PULL_FAILING.into() };
+            return Some((kind, cause.to_owned()));
+        }
+        _ => return None,
+    };
+    Some((kind, format!("{reason}: {message}")))
+}
+
+/// Such as an eviction, a preemption or a deadline.
+fn stop_cause(pod: &Value) -> Option<String> {
+    let status = &pod["status"];
+    let mut sources = [status].into_iter().chain(condition(status, "DisruptionTarget", "True"));
+    let source = sources.find(|source| !text(&source["reason"]).is_empty())?;
+    Some(format!("{} ({})", text(&source["message"]).trim(), text(&source["reason"])).trim_start().to_owned())
+}
+
+fn subject(pod: &Value) -> String {
+    let machine = pod["spec"]["nodeName"].as_str().map(|machine| format!(" on {machine}"));
+    format!("its pod {}{}", text(&pod["metadata"]["name"]), machine.unwrap_or_default())
+}
+
+fn is_deleted(pod: &Value) -> bool {
+    !pod["metadata"]["deletionTimestamp"].is_null()
+}
+
+/// The status of a container, or null.
+fn container<'a>(pod: &'a Value, name: &str) -> &'a Value {
+    list(&pod["status"]["containerStatuses"])
+        .find(|container| container["name"] == name)
+        .unwrap_or(&Value::Null)
 }
 
 fn is_running(container: &Value) -> bool {
     container["state"]["running"].is_object()
 }
 
-fn last_end(container: &Value) -> Option<&Value> {
+/// Whether the kubelet has seen the container end, or has not started it.
+fn is_stopped(container: &Value) -> bool {
+    container.is_object()
+        && !is_running(container)
+        && ends(container).all(|end| SEEN_ENDS.contains(&text(&end["reason"])))
+}
+
+/// The latest end comes first.
+fn ends(container: &Value) -> impl Iterator<Item = &Value> {
     [&container["state"]["terminated"], &container["lastState"]["terminated"]]
         .into_iter()
-        .find(|end| end.is_object())
+        .filter(|end| end.is_object())
 }
 
 fn describe_end(end: &Value) -> String {
@@ -94,12 +236,6 @@ fn describe_end(end: &Value) -> String {
     format!("has ended with the exit code {} ({}){colon}{kept}", end["exitCode"], text(&end["reason"]))
 }
 
-fn unavailable(container: &Value) -> Option<String> {
-    let waiting = &container["state"]["waiting"];
-    let reason = Some(text(&waiting["reason"])).filter(|reason| UNAVAILABLE.contains(reason))?;
-    Some(format!("{reason}: {}", text(&waiting["message"])))
-}
-
 fn condition<'a>(status: &'a Value, kind: &str, value: &str) -> Option<&'a Value> {
     list(&status["conditions"]).find(|condition| condition["type"] == kind && condition["status"] == value)
 }
@@ -110,71 +246,4 @@ fn list(value: &Value) -> std::slice::Iter<'_, Value> {
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    fn summary(pod: &Value) -> String {
-        let report = report(pod);
-        let faults =
-            report.faults.iter().map(|(name, fault)| format!(" {name}:{}:{}", fault.kind, fault.exits));
-        format!("{} {}{}", report.state, report.message, String::from_iter(faults)).trim().to_owned()
-    }
-
-    #[test]
-    fn a_pod_says_why_it_waits_and_only_a_sure_end_ends_its_claim() {
-        let worker = json!({ "name": "worker", "state": { "running": {} } });
-        let with =
-            |other: Value| json!({ "status": { "phase": "Running", "containerStatuses": [worker, other] } });
-        let end = |reason: &str| json!({ "terminated": { "exitCode": 137, "reason": reason } });
-        let pulling = json!({ "waiting": { "reason": "ErrImagePull", "message": "not found" } });
-        let crashed = with(json!({ "name": "db", "state": end("Error") }));
-        let mut deleted = crashed.clone();
-        deleted["metadata"]["deletionTimestamp"] = "2027-01-08T00:00:00Z".into();
-        let unplaced =
-            json!([{ "type": "PodScheduled", "status": "False", "message": "Insufficient memory" }]);
-        for (pod, expected) in [
-            (json!({}), "live"),
-            (json!({ "status": { "phase": "Unknown" } }), "live"),
-            (
-                json!({ "status": { "conditions": unplaced } }),
-                "live no machine can take its pod: Insufficient memory",
-            ),
-            (
-                json!({ "status": { "initContainerStatuses": [{ "state": pulling }] } }),
-                "live the worker's container cannot start: ErrImagePull: not found",
-            ),
-            (with(json!({ "name": "s", "state": pulling })), "live  s:unavailable:0"),
-            (crashed, "live  db:exited:1"),
-            (deleted, "live"),
-            (with(json!({ "name": "db", "state": end("ContainerStatusUnknown") })), "live"),
-            (
-                with(
-                    json!({ "name": "s", "restartCount": 1, "state": { "running": {} }, "lastState": end("OOMKilled") }),
-                ),
-                "live  s:outOfMemory:1",
-            ),
-            (
-                json!({ "status": { "phase": "Failed", "reason": "Evicted" } }),
-                "ended its pod has ended: Evicted",
-            ),
-            (
-                json!({ "status": { "containerStatuses": [{ "name": "worker", "lastState": end("Error") }] } }),
-                "ended its worker has ended with the exit code 137 (Error)",
-            ),
-        ] {
-            assert_eq!(summary(&pod), expected, "{pod}");
-        }
-    }
-
-    #[test]
-    fn a_long_output_loses_whole_lines() {
-        let end =
-            json!({ "exitCode": 1, "reason": "Error", "message": format!("{}\nlast", "é".repeat(900)) });
-        assert_eq!(describe_end(&end), "has ended with the exit code 1 (Error): last");
-    }
 }

@@ -1,0 +1,167 @@
+//! Compares the reports with the statuses that a kubelet writes.
+
+use serde_json::json;
+
+use super::*;
+
+/// `script-1` has a memory limit, and `service-1` has none.
+fn pod(containers: &[Value]) -> Value {
+    let limited = json!({ "name": "script-1", "resources": { "limits": { "memory": "1Gi" } } });
+    json!({
+        "metadata": { "name": "job-1", "namespace": "jobs" },
+        "spec": { "nodeName": "m", "containers": [{ "name": "worker" }, limited, { "name": "service-1" }] },
+        "status": { "phase": "Running", "containerStatuses": containers },
+    })
+}
+
+fn with(mut pod: Value, part: &str, fields: &Value) -> Value {
+    pod[part].as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    pod
+}
+
+fn deleted(pod: Value) -> Value {
+    with(pod, "metadata", &json!({ "deletionTimestamp": "2027-01-08T00:00:00Z" }))
+}
+
+fn running(name: &str) -> Value {
+    json!({ "name": name, "state": { "running": {} } })
+}
+
+fn ended(name: &str, reason: &str) -> Value {
+    let code = if reason == "Completed" { 0 } else { 137 };
+    json!({ "name": name, "state": { "terminated": { "exitCode": code, "reason": reason } } })
+}
+
+fn waiting(name: &str, reason: &str, message: &str) -> Value {
+    json!({ "name": name, "state": { "waiting": { "reason": reason, "message": message } } })
+}
+
+fn after(reason: &str, mut container: Value) -> Value {
+    container["lastState"] = ended("", reason)["state"].take();
+    container["restartCount"] = 1.into();
+    container
+}
+
+fn report(pod: &Value, has_worker: bool) -> ClaimReport {
+    History::default().report(pod, has_worker, Instant::now())
+}
+
+fn fault_in(history: &mut History, container: Value) -> String {
+    let faults = history.report(&pod(&[running("worker"), container]), true, Instant::now()).faults;
+    faults.values().map(|fault| format!("{}:{}", fault.kind, fault.exits)).collect()
+}
+
+#[test]
+fn a_pod_that_may_still_deploy_has_only_vanished() {
+    let (worker, script) = (ended("worker", "Error"), ended("script-1", "Completed"));
+    let failed = |pod| with(pod, "status", &json!({ "phase": "Failed" }));
+    for (pod, expected) in [
+        (pod(&[worker.clone(), script.clone(), running("service-1")]), "ended"),
+        (pod(&[worker.clone(), waiting("script-1", "ErrImagePull", "")]), "ended"),
+        (pod(&[worker.clone(), running("script-1")]), "vanished"),
+        (pod(&[worker.clone(), ended("script-1", "ContainerStatusUnknown")]), "vanished"),
+        (pod(&[worker]), "vanished"),
+        (pod(&[after("Error", running("worker")), script.clone()]), "vanished"),
+        (failed(pod(&[ended("worker", "ContainerStatusUnknown"), script])), "vanished"),
+        (failed(pod(&[running("worker"), running("script-1")])), "vanished"),
+        (failed(pod(&[waiting("worker", "PodInitializing", ""), waiting("script-1", "", "")])), "vanished"),
+        (deleted(pod(&[running("worker"), running("script-1")])), "live"),
+        (with(pod(&[]), "status", &json!({ "phase": "Unknown" })), "live"),
+    ] {
+        let mut history = History::default();
+        assert_eq!(history.report(&pod, true, Instant::now()).state.as_str(), expected, "{pod}");
+        assert_eq!(history.report_missing().state.as_str(), expected.replace("live", "vanished"), "{pod}");
+    }
+    assert_eq!(History::default().report_missing().state, ClaimState::Vanished);
+}
+
+#[test]
+fn the_end_of_a_pod_says_why() {
+    let late = json!({ "phase": "Failed", "reason": "DeadlineExceeded", "message": "Too long" });
+    let message = report(&with(pod(&[]), "status", &late), true).message;
+    assert_eq!(message, "its pod job-1 on m was stopped: Too long (DeadlineExceeded)");
+    let message = report(&pod(&[after("OOMKilled", ended("worker", "Completed"))]), true).message;
+    assert_eq!(message, "its worker has ended with the exit code 137 (OOMKilled)");
+
+    let evicted = json!({ "type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI" });
+    let evicted = with(pod(&[running("worker")]), "status", &json!({ "conditions": [evicted] }));
+    let mut history = History::default();
+    history.report(&evicted, true, Instant::now());
+    assert_eq!(history.report_missing().message, "its pod was deleted: (EvictionByEvictionAPI)");
+}
+
+#[test]
+fn a_pod_whose_worker_has_not_connected_says_why() {
+    let unplaced = json!([{ "type": "PodScheduled", "status": "False", "message": "Insufficient memory" }]);
+    let new = with(pod(&[]), "spec", &json!({ "nodeName": null }));
+    let init = |reason| {
+        with(pod(&[]), "status", &json!({ "initContainerStatuses": [waiting("prepare", reason, "why")] }))
+    };
+    for (pod, expected) in [
+        (new.clone(), "live its pod job-1 waits for a machine"),
+        (
+            with(new, "status", &json!({ "conditions": unplaced })),
+            "live no machine can take its pod job-1: Insufficient memory",
+        ),
+        (init("PodInitializing"), "live its pod job-1 on m waits for its volumes"),
+        (init("ErrImagePull"), "live its pod job-1 on m cannot start its worker: why"),
+        (pod(&[running("worker")]), "live its pod job-1 on m runs but has not connected"),
+        (deleted(init("PodInitializing")), "vanished its pod job-1 on m was deleted"),
+    ] {
+        let ClaimReport { state, message, .. } = report(&pod, false);
+        assert!(format!("{state} {message}").starts_with(expected), "{state} {message}");
+    }
+}
+
+#[test]
+fn a_worker_that_never_connects_loses_its_claim() {
+    let (mut history, pod, begun) = (History::default(), pod(&[running("worker")]), Instant::now());
+    let first = history.report(&pod, false, begun);
+    assert_eq!(history.report(&pod, false, begun + CONNECT_WITHIN / 2), first);
+    assert_eq!(history.report(&pod, false, begun + CONNECT_WITHIN).state, ClaimState::Vanished);
+    assert_eq!(history.report(&pod, true, begun + CONNECT_WITHIN), ClaimReport::new(ClaimState::Live, ""));
+}
+
+#[test]
+fn a_fault_of_the_registry_or_the_machine_is_not_one_of_the_job() {
+    let pull = |message| waiting("script-1", "ErrImagePull", message);
+    for (container, expected) in [
+        (pull("failed to resolve reference \"a:1\": a:1: not found"), "unavailable:0"),
+        (pull("pull access denied, repository does not exist"), "unavailable:0"),
+        (waiting("script-1", "InvalidImageName", ""), "unavailable:0"),
+        (pull("\"acme/denied:1\": dial tcp 10.0.0.1:443: connect: connection refused"), "pullFailing:0"),
+        (pull("429 Too Many Requests"), "pullFailing:0"),
+        (after("Error", pull("pull QPS exceeded")), "pullFailing:2"),
+        (waiting("script-1", "CreateContainerConfigError", "secret \"absent\": not found"), "blocked:0"),
+        (waiting("script-1", "ContainerCreating", ""), ""),
+        (after("OOMKilled", running("script-1")), "outOfMemory:1"),
+        (ended("service-1", "OOMKilled"), "lost:1"),
+        (ended("service-1", "ContainerStatusUnknown"), "lost:1"),
+        (ended("service-1", "Error"), "exited:1"),
+        (after("Error", running("service-1")), "restarted:1"),
+        (ended("sidecar", "Error"), ""),
+    ] {
+        assert_eq!(fault_in(&mut History::default(), container.clone()), expected, "{container}");
+    }
+    assert!(report(&deleted(pod(&[running("worker"), ended("service-1", "Error")])), true).faults.is_empty());
+}
+
+#[test]
+fn the_pause_between_two_pulls_changes_no_report() {
+    let mut history = History::default();
+    let reports = [
+        ("ErrImagePull", "a:1: not found"),
+        ("ImagePullBackOff", "Back-off pulling image \"a:1\""),
+        ("ImagePullBackOff", "Back-off pulling image \"a:1\": ErrImagePull: a:1: not found"),
+    ]
+    .map(|(reason, message)| {
+        history.report(&pod(&[waiting("script-1", reason, message)]), true, Instant::now())
+    });
+    assert!(reports[0] == reports[1] && reports[1] == reports[2], "{reports:?}");
+}
+
+#[test]
+fn a_long_output_loses_whole_lines() {
+    let end = json!({ "exitCode": 1, "reason": "Error", "message": format!("{}\nlast", "é".repeat(900)) });
+    assert_eq!(describe_end(&end), "has ended with the exit code 1 (Error): last");
+}
