@@ -216,7 +216,9 @@ NOT_RUN = {
         NotRun("apt-get|systemctl|/usr/bin/orc |mkdir|mv ", "needs root and a package; tests/install runs it"),
     ],
     "docs/operations/kubernetes.md": [
+        NotRun("kubectl .* --stale ", "names the address of a pod", None),
         NotRun(r"docker |kubectl |helm |tar |\(umask ", "needs Kubernetes; tests/kubernetes runs it"),
+        NotRun("orc login ", "needs a port that Kubernetes forwards", None),
         NotRun("image: |agents:|restore: ", "is values of the chart; tests/kubernetes renders them", None),
     ],
     "docs/reference/commands.md": [NotRun("orc ", "is a usage line that a test of `orc-cli` generates", None)],
