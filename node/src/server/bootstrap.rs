@@ -50,6 +50,11 @@ pub async fn pending_mode(
     Ok(stored)
 }
 
+/// Every mode other than `open` needs a cluster key.
+pub fn check_key(pending_mode: Option<AccessMode>, has_key: bool) -> Result<(), ServerError> {
+    if pending_mode.is_some() && !has_key { Err(ServerError::FoundingWithoutKey) } else { Ok(()) }
+}
+
 /// Sets the access mode of a new cluster, and returns when this node has applied it.
 pub async fn set_mode(
     cluster: &Cluster,

@@ -133,9 +133,7 @@ async fn run_with(
     let phases = Phases::begin();
     config.limits = file_limit::fit(config.limits, orc_runtime::raise_file_limit());
     // Bind the socket first. If the address is in use, the node then fails before it writes to disk.
-    let address = config.listen;
-    let socket = listen::bind(address).await.map_err(|source| ServerError::Listen { address, source })?;
-    let bound = socket.local_addr().unwrap_or(address);
+    let (socket, bound) = bind(config.listen).await?;
     let http_addr = orc_runtime::net::with_bound_port(&config.advertise_http, bound);
     let identity = Identity::read(&config.data_dir);
     let is_first_start = matches!(identity, Ok(None));
@@ -165,9 +163,7 @@ async fn run_with(
         () = &mut shutdown => return Ok(()),
     };
     let pending_mode = bootstrap::pending_mode(&config, is_first_start).await?;
-    if pending_mode.is_some() && trust.is_none() {
-        return Err(ServerError::FoundingWithoutKey);
-    }
+    bootstrap::check_key(pending_mode, trust.is_some())?;
     let mut options = replica_options(&config, http_addr.clone(), room.clone());
     (options.jobs, options.phases) = (jobs.clone(), phases.clone());
     (options.trust, options.founds_with_access) = (trust, pending_mode == Some(AccessMode::On));
@@ -204,6 +200,13 @@ async fn run_with(
     };
     node.stop().await;
     ended
+}
+
+/// Also returns the address with the port that the system has chosen.
+async fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), ServerError> {
+    let socket = listen::bind(address).await.map_err(|source| ServerError::Listen { address, source })?;
+    let bound = socket.local_addr().unwrap_or(address);
+    Ok((socket, bound))
 }
 
 /// Works with a file on a blocking thread. An error names the file.
