@@ -43,7 +43,11 @@ impl Pod {
     pub(crate) async fn await_services(&self, ctx: &TaskCtx, services: &Services) -> Result<(), TaskError> {
         let mut waits = Vec::new();
         for (name, service) in services {
-            waits.push(self.await_service(ctx, name, self.planned(ctx, name, service)?));
+            let planned = self.planned(ctx, name, service)?;
+            waits.push(async move {
+                self.await_start_of_needs(ctx, name, planned, services).await;
+                self.await_service(ctx, name, planned).await
+            });
         }
         futures::future::try_join_all(waits).await.map(drop)
     }
@@ -86,6 +90,25 @@ impl Pod {
             warn("so its image is not pulled again");
         }
         Ok(planned)
+    }
+
+    /// The kubelet starts a service even while it cannot pull the image of a needed one, so its ends until then do not
+    /// count. The wait for the needed service has the time limit.
+    async fn await_start_of_needs(
+        &self,
+        ctx: &TaskCtx,
+        name: &str,
+        planned: &PlannedService,
+        awaited: &Services,
+    ) {
+        let needs = || planned.service.needs.iter().filter(|need| awaited.contains_key(*need));
+        while needs()
+            .filter_map(|need| self.0.plan.services.get(need))
+            .any(|need| self.start_count(need) == 0)
+        {
+            self.failure_of(ctx, name, planned).await;
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     async fn await_service(

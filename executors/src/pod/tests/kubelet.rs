@@ -38,7 +38,12 @@ impl Kubelet {
         plan.default_container = default_container;
         plan.env.push(("OF_POOL".to_owned(), "pool".to_owned()));
         plan.omitted_services.insert("late".to_owned(), "it reads steps.build".to_owned());
-        if let Ok(service) = serde_json::from_value(service) {
+        if let Ok(service) = serde_json::from_value::<orc_client::wire::container::Service>(service) {
+            for need in &service.needs {
+                let (container, service) =
+                    (need.clone(), serde_json::from_value(json!({ "image": need })).unwrap());
+                plan.services.insert(need.clone(), PlannedService { container, service });
+            }
             plan.services.insert("db".to_owned(), PlannedService { container: SERVICE.to_owned(), service });
         }
         let (volume, faults) = (tempfile::tempdir().unwrap(), Arc::new(Mutex::new(Value::Null)));

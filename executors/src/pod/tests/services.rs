@@ -107,6 +107,24 @@ async fn a_service_that_its_machine_has_killed_is_no_verdict() {
 }
 
 #[tokio::test]
+async fn a_service_that_ends_while_the_image_of_its_need_is_missing_fails_no_step() {
+    let kubelet = Kubelet::new(json!({ "image": "db", "needs": ["store"] })).await;
+    let (ctx, _stop) = context();
+    let all =
+        kubelet.pod.0.plan.services.iter().map(|(name, planned)| (name.clone(), planned.service.clone()));
+    let services = all.collect();
+    kubelet.start_service().await;
+    kubelet.report(SERVICE, "exited", 1);
+    let late_need = async {
+        logged(&ctx, "Waiting for the service store").await;
+        std::fs::write(kubelet.path(layout::MARKS, "store").join(layout::STARTS_MARK), "x").unwrap();
+        kubelet.start_service().await;
+    };
+    let (waited, ()) = tokio::join!(within(kubelet.pod.await_services(&ctx, &services)), late_need);
+    waited.unwrap();
+}
+
+#[tokio::test]
 async fn a_later_step_is_told_that_its_service_is_not_pulled_again() {
     let (kubelet, (ctx, _stop)) = (Kubelet::new(json!({ "image": "db", "pull": true })).await, context());
     kubelet.pod.0.first_attempt.set(("task_0".to_owned(), 1)).unwrap();
