@@ -8,9 +8,13 @@ use super::{
     share,
 };
 use crate::{
-    Claim, ClaimEvent, ClaimId, Component, ComponentId, Failure, State, TaskId, TaskStatus, Workspace,
-    decide::claim::INHERITED_LABELS,
+    Claim, ClaimEvent, ClaimId, Component, ComponentId, Failure, Labels, RuleChange, State, TaskId,
+    TaskStatus, Workspace, decide::claim::INHERITED_LABELS, model::claim::POOL_LABEL,
 };
+
+pub(super) fn is_pool(state: &State, labels: &Labels) -> bool {
+    labels.get(POOL_LABEL).is_some_and(|value| &**value == "true") && state.has(RuleChange::PoolsClaimJobs)
+}
 
 pub(super) fn changed(state: &mut State, event: &ClaimEvent) {
     let now = state.meta.now;

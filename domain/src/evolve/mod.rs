@@ -325,11 +325,7 @@ fn component_changed(state: &mut State, event: &Event) {
                 rounds: known.map_or(0, |known| known.rounds),
                 process: known.and_then(|known| known.process.clone()),
                 last_session: known.and_then(|known| known.last_session),
-                is_pool: info
-                    .labels
-                    .get(crate::model::claim::POOL_LABEL)
-                    .is_some_and(|value| &**value == "true")
-                    && state.has(crate::RuleChange::PoolsClaimJobs),
+                is_pool: claim::is_pool(state, &info.labels),
                 claim: known.and_then(|known| known.claim.clone()),
             };
             state.put_component(component);
