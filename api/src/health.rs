@@ -34,7 +34,7 @@ pub struct HealthStatus {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct HealthCheck {
     /// The name of the check: `leader`, `applyLag`, `diskLatency`, `diskSpace`, `memory`, `jobs`,
-    /// `heartbeats`, `nodes` (on the leader only), or an actor such as `workflowManager`.
+    /// `heartbeats`, `voters`, `nodes` (on the leader only), or an actor such as `workflowManager`.
     pub name: String,
     /// Whether the check passed.
     pub status: HealthState,

@@ -138,10 +138,7 @@ pub struct RaftTimings {
 impl ServerConfig {
     pub fn of_layers(layers: &Layers) -> Result<ServerConfig, ConfigErrors> {
         let mut reader = Reader { layers, errors: Vec::new() };
-        let preset =
-            reader.word("preset", &Preset::ALL.map(|(word, _)| word)).and_then(|word| Preset::of(&word));
-        let preset = preset.unwrap_or_default();
-        let node_id = reader.node_id();
+        let (preset, node_id) = (reader.preset(), reader.node_id());
         let (data_dir, ephemeral) = reader.data_dir(preset);
         let listen = reader.address("listen", ([127, 0, 0, 1], 7420).into());
         let peer_listen = reader.address("peer-listen", ([127, 0, 0, 1], 7520).into());
@@ -213,6 +210,11 @@ impl ServerConfig {
 }
 
 impl Reader<'_> {
+    fn preset(&mut self) -> Preset {
+        let word = self.word("preset", &Preset::ALL.map(|(word, _)| word));
+        word.and_then(|word| Preset::of(&word)).unwrap_or_default()
+    }
+
     fn node_id(&mut self) -> NodeId {
         if ["node-id", "bootstrap-expect"].iter().all(|key| self.layers.get(key).is_none()) {
             self.errors.push("node-id is not set: give each node its own number, --node-id 1".to_owned());
