@@ -278,8 +278,11 @@ def leave_claim() -> str:
     """Acts as a pool whose worker finds no room. Returns the path of its claim."""
     call("PUT", "/components/pool", {"capabilities": ["pod"], "labels": {"orc.pool": "true"}})
     call("POST", "/components/pool/poll", {"wait": 0})
+    # A claim keeps the time to live that this setting gives it, and must outlast the test.
+    call("PUT", "/cluster/config", {"components": {"disconnectGrace": "1m"}})
     schedule("claimed", "pod")
     [claim] = until("a claim", lambda: call("POST", "/components/pool/claims", {"wait": 1000})["items"])
+    call("PUT", "/cluster/config", {"components": {"disconnectGrace": "5s"}})
     faults = {"service-1": {"kind": "exited", "message": "exit code 1", "exits": 2}}
     report = {"state": "live", "message": "no machine has room", "faults": faults}
     call("POST", "/components/pool/claims", {"reports": {claim["id"]: report}})
