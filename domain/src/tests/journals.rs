@@ -269,6 +269,15 @@ fn a_cancel_reaches_the_calls_of_a_parked_function() {
 }
 
 #[test]
+fn a_call_that_crosses_a_cancel_starts_no_child() {
+    let mut cluster = started(None);
+    cluster.write(1, vec![done("1")], &[]);
+    cluster.cancel_function();
+    cluster.write(1, vec![call("work")], &[]);
+    assert_eq!((cluster.entries(1), cluster.state.runs.len()), (vec!["1".into(), "cancelled".into()], 1));
+}
+
+#[test]
 fn a_parked_function_cleans_up_within_its_grace_even_if_its_run_was_paused() {
     let mut cluster = started(Some(MINUTE));
     cluster.write(1, vec![ask(DAY)], &[]);

@@ -6,7 +6,7 @@ use super::{cancel_call, withdraw_question};
 use crate::{
     Awaited, Calls, CreateRun, EntryKind, EntryName, EntryState, Event, Failure, JournalChange, JournalEntry,
     Json, NewEntry, OpenQuestion, Parent, QuestionChange, Questions, Rejection, Role, RunStatus, State,
-    Stopping, Task, TaskJournal, Text, Timestamp, Token, WriteJournal,
+    Stopping, Task, TaskId, TaskJournal, Text, Timestamp, Token, WriteJournal,
     decide::{Decided, begin::StepContext, child, lost_work, task},
 };
 
@@ -76,6 +76,8 @@ struct Writer<'a> {
     now: Timestamp,
     step: Option<StepContext<'a>>,
     stopping: Option<&'a Stopping>,
+    /// Why the step ends with its run, if it has no time left to clean up.
+    ending: Option<&'a Text>,
     wait_count: usize,
     calls: Option<Calls>,
     question_count: u32,
@@ -90,7 +92,11 @@ impl<'a> Writer<'a> {
     fn new(state: &'a State, step: Option<StepContext<'a>>, journal: &'a TaskJournal) -> Self {
         let progress = step.map(|step| step.progress());
         let asked = progress.and_then(|step| step.questions.as_ref()).map_or(0, |all| all.asked.len());
+        let task = step
+            .filter(|step| step.run.status == RunStatus::Cancelling)
+            .and_then(|step| state.tasks.get(&TaskId::Step(step.run.id, step.place)));
         Writer {
+            ending: task.and_then(|task| task.cancel.as_ref()).map(|cancel| &cancel.reason),
             now: state.meta.now,
             step,
             stopping: journal.stopping.as_deref(),
@@ -108,6 +114,7 @@ impl<'a> Writer<'a> {
             _ if let Some(stop) = self.stopping.filter(|stop| name.begun_after <= stop.length) => {
                 (EntryState::Cancelled(stop.reason.clone()), None)
             }
+            _ if let Some(reason) = self.ending => (EntryState::Cancelled(reason.clone()), None),
             wait => match self.open(&name.key, wait) {
                 Ok((awaited, until)) => (EntryState::Waiting(awaited), until),
                 Err(Failure { code, message }) => (

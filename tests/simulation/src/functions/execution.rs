@@ -142,7 +142,10 @@ impl Execution {
         if ended(self).is_none() && self.rng.bool() {
             self.sync(json!({"wait": 300})).await?;
         }
-        ended(self).map(|entry| number(&entry["value"])).ok_or(Stop::Waits)
+        match ended(self) {
+            Some(entry) if entry["state"] == "cancelled" => Err(Stop::Failed),
+            entry => entry.map(|entry| number(&entry["value"])).ok_or(Stop::Waits),
+        }
     }
 
     async fn lose_race(&mut self, race: &str, signal: Value) -> Result<(), Stop> {
