@@ -111,4 +111,13 @@ mod tests {
         assert_eq!(id.to_string().parse(), Ok(id));
         assert!("msg_1".parse::<MessageId>().is_err());
     }
+
+    #[test]
+    fn a_task_that_has_waited_can_be_passed_to_another_node() {
+        use orc_domain::{Interruption, Interruptions, NoVerdict, Wait};
+        let counts = [(Interruption::Reported(NoVerdict::Wait(Wait::Journal)), 2)].into();
+        let sent = Interruptions { counts, ..Interruptions::default() };
+        let json = serde_json::to_string(&sent).unwrap();
+        assert_eq!(serde_json::from_str::<Interruptions>(&json).unwrap(), sent);
+    }
 }

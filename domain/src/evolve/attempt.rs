@@ -17,7 +17,10 @@ pub(super) fn changed(state: &mut State, event: &AttemptEvent) {
             let refuser = worker.and_then(|worker| Some(worker.session.as_ref()?.id));
             state.change_task(task, |task| {
                 let all = task.interruptions.get_or_insert_default();
-                *all.counts.entry(*cause).or_default() += 1;
+                match all.counts.binary_search_by_key(cause, |(own, _)| *own) {
+                    Ok(place) => all.counts[place].1 += 1,
+                    Err(place) => all.counts.insert(place, (*cause, 1)),
+                }
                 all.latest = Some(*cause);
                 all.refusers.extend(refuser);
             });

@@ -1,6 +1,6 @@
 //! How an attempt ends, and what the cluster stores while it cannot tell whether an attempt has ended.
 
-use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
+use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
@@ -129,7 +129,8 @@ impl Interruption {
 /// The attempts of a task that have ended without a verdict. Each cause has its own count and limit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Interruptions {
-    pub counts: BTreeMap<Interruption, u32>,
+    /// Sorted by cause. This is no map, because nodes pass tasks on as JSON, whose keys must be texts.
+    pub counts: Vec<(Interruption, u32)>,
     /// Why the latest attempt has ended. The next assignment clears it.
     pub latest: Option<Interruption>,
     /// The sessions whose code does not fit the task. They get it again only if no other worker is left.
@@ -187,7 +188,8 @@ impl Task {
     const LOST_WORKERS_OF_SUSPECT: u32 = 2;
 
     pub fn interruption_count(&self, cause: Interruption) -> u32 {
-        self.interruptions.as_ref().and_then(|all| all.counts.get(&cause).copied()).unwrap_or(0)
+        let mut counts = self.interruptions.iter().flat_map(|all| &all.counts);
+        counts.find(|(own, _)| *own == cause).map_or(0, |(_, count)| *count)
     }
 
     /// Whether the task is parked as a function, and not for the answers to its questions alone.
