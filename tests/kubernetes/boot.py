@@ -189,6 +189,8 @@ def kubelet_settings(folder: Path, address: str) -> Manifest:
         "protectKernelDefaults": True,
         "cgroupsPerQOS": False,
         "enforceNodeAllocatable": [],
+        # Without cgroups for pods, a kubelet that takes a container for resized crashes.
+        "featureGates": {"InPlacePodVerticalScaling": False},
         "oomScoreAdj": 0,
         "makeIPTablesUtilChains": False,
         "volumePluginDir": "/var/lib/volume-plugins",
