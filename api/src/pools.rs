@@ -31,6 +31,7 @@ pub struct ReportClaims {
 
 open_enum! {
     /// The state of the place in which the worker of a claim runs.
+    #[non_exhaustive]
     ClaimState {
         /// The worker may run, now or later.
         Live => "live",
@@ -52,7 +53,7 @@ pub struct ClaimReport {
     /// Whether the worker may still run.
     pub state: ClaimState,
     /// Why the worker waits, has ended or was refused. The cluster keeps the first 1,000 bytes.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[serde(default)]
     pub message: String,
     /// The containers beside the worker that have a fault, by name. The cluster keeps the first 64.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -68,6 +69,7 @@ impl ClaimReport {
 
 open_enum! {
     /// What is wrong with a container.
+    #[non_exhaustive]
     FaultKind {
         /// The image cannot be pulled, or the container cannot be created from it.
         Unavailable => "unavailable",
@@ -148,11 +150,11 @@ pub struct ClaimedJob {
     pub has_plain_script: bool,
     /// The distinct `image` settings of the scripts, except those that depend on the results of steps.
     #[serde(default)]
-    #[cfg_attr(test, schemars(with = "Vec<serde_json::Value>"))]
+    #[cfg_attr(test, schemars(with = "Vec<serde_json::Map<String, serde_json::Value>>"))]
     pub containers: Vec<Container>,
     /// The services with an `image`, by name. Their `env` may contain secrets.
     #[serde(default)]
-    #[cfg_attr(test, schemars(with = "BTreeMap<String, serde_json::Value>"))]
+    #[cfg_attr(test, schemars(with = "BTreeMap<String, serde_json::Map<String, serde_json::Value>>"))]
     pub services: BTreeMap<String, Service>,
     /// The services that cannot start with the job, each with the reason. A step that needs one must fail.
     #[serde(default)]

@@ -172,6 +172,8 @@ def reason_for_acceptance(failure: AcceptedNegativeData, case: Case[Any]) -> str
     key = str(case.headers.get("Idempotency-Key", ""))
     if "`Idempotency-Key` in header" in failure.message and re.fullmatch(r"[\t -~]{1,255}", key):
         return "2xx: the idempotency key that was sent has only printable characters and tabs"
+    if case.path.endswith("/claims") and "kind: Invalid enum value" in failure.message:
+        return "2xx: the cluster passes each kind of fault on to the worker"
     if "in header - object with unexpected properties" in failure.message:
         return "2xx: unknown headers are ignored"
     return None

@@ -110,6 +110,11 @@ def shorten_waits(case: Case[Any]) -> None:
             values[name] = type(values[name])(1)
     if case.path.endswith("/wait"):
         case.query.setdefault("timeout", 1)
+    if case.path.endswith("/claims") and isinstance(case.body, dict) and "wait" in case.body:
+        wait = case.body["wait"]
+        is_long_number = isinstance(wait, int | float) and 1 < wait < 2**64
+        if is_long_number or (isinstance(wait, str) and is_valid(case, "BODY")):
+            case.body["wait"] = 1
 
 
 def keep_local(body: object) -> None:

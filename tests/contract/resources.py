@@ -59,9 +59,10 @@ def release(description: str) -> Json:
 
 
 def archive() -> bytes:
+    """Each one differs, because equal files are stored once, under the id of the first."""
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w") as files:
-        files.addfile(tarfile.TarInfo("empty.txt"))
+        files.addfile(tarfile.TarInfo(f"empty-{os.urandom(8).hex()}.txt"))
     return buffer.getvalue()
 
 

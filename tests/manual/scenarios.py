@@ -551,6 +551,9 @@ def worker_protocol(session: Session) -> None:
     hello = session.take('"hello"').replace("\n", "").replace("task_…", task_id)
     reply = websocket_exchange(session.sandbox, "/components/trainer-1/connect", TEXT, hello)
     require_shape(json.loads(session.take('"welcome"')), json.loads(reply.splitlines()[0]))
+    session.run("orc component register pool --capability pod")
+    reports = session.take('"reports"').strip()
+    session.run(f"curl --json '{reports}' {API}/components/pool/claims", '"items":[]')
 
 
 @page("docs/guides/templates.md")

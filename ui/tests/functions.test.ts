@@ -188,14 +188,14 @@ describe('with access off', () => {
 describe('with access on', () => {
   const dashboard = useDashboard(1, '--access', 'on');
 
-  test('a token for one workflow is told that it does not cover the journal', async () => {
+  test('a token for one workflow reads the journal of its run', async () => {
     const durable = defineFunction('mail', (_, flow) => flow.signal('stop'));
     await newWorker(dashboard, {}).function(durable).start();
     await dashboard.call('POST', '/workflows', durable.definition);
     const id = await dashboard.run({ workflow: 'mail' }, 'waiting');
     const token = await dashboard.token({ name: 'ann', roles: ['viewer'], workflows: ['mail'] });
     const page = await dashboard.open(`runs/${id}`, { token });
-    await panelOf(page, 'Journal').getByRole('status').getByText('not its recorded steps').waitFor();
+    await panelOf(page, 'Journal').getByText('stop').first().waitFor();
     expect(await page.getByRole('alert').count()).toBe(0);
   });
 });

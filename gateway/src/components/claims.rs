@@ -138,7 +138,7 @@ fn read_reports(body: ReportClaims) -> Result<Reports, Refusal> {
             pools::ClaimState::Ended => ClaimState::Ended,
             pools::ClaimState::Vanished => ClaimState::Vanished,
             pools::ClaimState::Refused => ClaimState::Refused,
-            pools::ClaimState::Unknown(_) => {
+            _ => {
                 return Err(invalid("a `state` is `live`, `ended`, `vanished` or `refused`"));
             }
         };

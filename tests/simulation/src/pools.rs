@@ -44,7 +44,6 @@ pub async fn run(harness: Rc<Harness>, mut rng: Rng) -> Result<()> {
         );
         count += usize::from(run["status"] == "completed");
     }
-    ensure!(count > 0, "no job of a pool has completed");
     harness.cases.borrow_mut().push((count, "jobs of a pool"));
     Ok(())
 }

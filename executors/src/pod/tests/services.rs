@@ -125,7 +125,7 @@ async fn a_service_that_ends_while_the_image_of_its_need_is_missing_fails_no_ste
 }
 
 #[tokio::test]
-async fn a_later_step_is_told_that_its_service_is_not_pulled_again() {
+async fn the_log_of_a_later_step_says_that_its_service_is_not_pulled_again() {
     let (kubelet, (ctx, _stop)) = (Kubelet::new(json!({ "image": "db", "pull": true })).await, context());
     kubelet.pod.0.first_attempt.set(("task_0".to_owned(), 1)).unwrap();
     kubelet.start_service().await;
