@@ -44,6 +44,7 @@ pub async fn run(harness: Rc<Harness>, mut rng: Rng) -> Result<()> {
         );
         count += usize::from(run["status"] == "completed");
     }
+    ensure!(count > 0, "no job of a pool has completed");
     harness.cases.borrow_mut().push((count, "jobs of a pool"));
     Ok(())
 }
@@ -53,11 +54,10 @@ async fn keep_pool(harness: Rc<Harness>, mut rng: Rng) {
     let offer = json!({"capabilities": ["pod"], "slots": LIMIT, "labels": {"orc.pool": "true"}});
     while harness.phase() <= Phase::Ending {
         sleep(PAUSE).await;
-        send(&harness, Method::PUT, POOL, offer.clone(), &mut rng).await;
-        let polled =
-            send(&harness, Method::POST, &format!("{POOL}/poll"), json!({"wait": 0}), &mut rng).await;
+        send(&harness, ApiRequest::new(Method::PUT, POOL), offer.clone(), &mut rng).await;
+        let polled = send(&harness, post(&format!("{POOL}/poll")), json!({"wait": 0}), &mut rng).await;
         let request = json!({"reports": *reports.borrow(), "wait": 500});
-        let answer = send(&harness, Method::POST, &format!("{POOL}/claims"), request, &mut rng).await;
+        let answer = send(&harness, post(&format!("{POOL}/claims")), request, &mut rng).await;
         let Some(claims) = answer["items"].as_array() else { continue };
         if claims.len() > LIMIT || polled["tasks"][0].is_object() {
             harness.violations.borrow_mut().push(format!("the pool has got {answer} and {polled}"));
@@ -66,43 +66,36 @@ async fn keep_pool(harness: Rc<Harness>, mut rng: Rng) {
         for claim in claims.iter().filter(|claim| claim["job"].is_object()) {
             let id = claim["id"].as_str().unwrap_or_default().to_owned();
             reports.borrow_mut().insert(id.clone(), json!({"state": "live"}));
-            let (harness, reports, task, mut rng) =
-                (harness.clone(), reports.clone(), claim["job"]["taskId"].clone(), rng.fork());
+            let (harness, reports, job, mut rng) =
+                (harness.clone(), reports.clone(), claim["job"].clone(), rng.fork());
             tokio::task::spawn_local(async move {
-                work(&harness, &id, &task, &mut rng).await;
+                work(&harness, &id, &job, &mut rng).await;
                 reports.borrow_mut().entry(id).and_modify(|report| *report = json!({"state": "ended"}));
             });
         }
     }
 }
 
-async fn work(harness: &Harness, claim: &str, own_task: &Value, rng: &mut Rng) {
+async fn work(harness: &Harness, claim: &str, job: &Value, rng: &mut Rng) {
     sleep(Duration::from_millis(rng.u64(..500))).await;
     if rng.u32(..10) == 0 {
         return;
     }
-    let component = format!("/components/{claim}");
-    send(
-        harness,
-        Method::PUT,
-        &component,
-        json!({"capabilities": ["pod"], "labels": {"orc.claim": claim}}),
-        rng,
-    )
-    .await;
+    let (component, own_task) = (format!("/components/{claim}"), &job["taskId"]);
+    let (credential, poll) = (job["credential"].as_str(), format!("{component}/poll"));
+    let offer = json!({"capabilities": ["pod"], "labels": {"orc.claim": claim}});
+    send(harness, ApiRequest::new(Method::PUT, &component).token(credential), offer, rng).await;
     for _ in 0..POLLS_MAX {
-        let polled =
-            send(harness, Method::POST, &format!("{component}/poll"), json!({"wait": 300}), rng).await;
+        let polled = send(harness, post(&poll).token(credential), json!({"wait": 300}), rng).await;
         let order = &polled["tasks"][0];
         if order.is_object() && order["taskId"] != *own_task {
-            harness
-                .violations
-                .borrow_mut()
-                .push(format!("{claim} was started for {own_task}, but has got {order}"));
+            let violation = format!("{claim} was started for {own_task}, but has got {order}");
+            harness.violations.borrow_mut().push(violation);
         }
         if order.is_object() && rng.u32(..10) > 0 {
             let path = format!("/tasks/{}/complete", order["taskId"].as_str().unwrap_or_default());
-            send(harness, Method::POST, &path, json!({"token": order["token"], "output": 1}), rng).await;
+            let result = json!({"token": order["token"], "output": 1});
+            send(harness, post(&path).token(credential), result, rng).await;
         }
         if order.is_object() || polled.is_null() {
             break;
@@ -112,8 +105,12 @@ async fn work(harness: &Harness, claim: &str, own_task: &Value, rng: &mut Rng) {
     harness.call(ApiRequest::new(Method::DELETE, &component), rng).await.ok();
 }
 
+fn post(path: &str) -> ApiRequest<'_> {
+    ApiRequest::new(Method::POST, path)
+}
+
 /// Returns null unless the call has succeeded.
-async fn send(harness: &Harness, method: Method, path: &str, body: Value, rng: &mut Rng) -> Value {
-    let reply = harness.ask(ApiRequest::new(method, path).json(body), rng).await;
+async fn send(harness: &Harness, request: ApiRequest<'_>, body: Value, rng: &mut Rng) -> Value {
+    let reply = harness.ask(request.json(body), rng).await;
     reply.filter(|reply| reply.status.is_success()).map(|reply| reply.body).unwrap_or_default()
 }
