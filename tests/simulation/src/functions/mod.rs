@@ -4,7 +4,12 @@
 mod execution;
 mod program;
 
-use std::{cell::RefCell, collections::BTreeMap, rc::Rc, time::Duration};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+    time::Duration,
+};
 
 use anyhow::{Result, bail, ensure};
 use fastrand::Rng;
@@ -139,6 +144,8 @@ pub async fn await_end(harness: &Harness, id: &str, rng: &mut Rng) -> Result<Opt
 async fn work(harness: Rc<Harness>, journals: Rc<Journals>, name: &'static str, mut rng: Rng) {
     let (component, mut http) = (format!("/components/{name}"), Http::default());
     let poll = format!("{component}/poll");
+    // After the loss of a node, an attempt is delivered again. Two executions would void each other's writes.
+    let mut begun = BTreeSet::new();
     while harness.phase() <= Phase::Ending {
         let node = Harness::http(harness.random_member(&mut rng));
         let offer = json!({"type": "worker", "capabilities": ["function", "add"], "slots": 4});
@@ -147,7 +154,8 @@ async fn work(harness: Rc<Harness>, journals: Rc<Journals>, name: &'static str, 
             && let Ok(reply) = http.call(&node, request).await
             && reply.status.is_success()
         {
-            for order in reply.body["tasks"].as_array().into_iter().flatten() {
+            let orders = reply.body["tasks"].as_array().into_iter().flatten();
+            for order in orders.filter(|order| begun.insert(order["token"].as_u64())) {
                 let execution = Execution::new(&harness, &journals, name, order, rng.fork());
                 tokio::task::spawn_local(execution.run());
             }
