@@ -1,5 +1,5 @@
 //! Decides what a test does on a machine that lacks a tool or a privilege. In CI, the test fails. Elsewhere,
-//! the test is skipped, and `make test` counts it. The tests of `node` include this file too.
+//! the test is skipped, and `make test` counts it. The tests of `node` and `executors` include this file too.
 
 use std::{env, fs::File, io::Write, path::PathBuf};
 

@@ -137,6 +137,14 @@ impl Kubelet {
     }
 }
 
+pub(super) fn can_start_containers() -> bool {
+    let mut trial = std::process::Command::new("bwrap");
+    trial.args(["--unshare-pid", "--unshare-net", "--proc", "/proc"]);
+    trial.args(["--ro-bind", "/bin/busybox", "/bin/busybox", "/bin/busybox", "true"]);
+    let works = trial.output().is_ok_and(|output| output.status.success());
+    needs::met(works, "bubblewrap, user namespaces and a static /bin/busybox")
+}
+
 /// Signals the first process of a container.
 pub(super) fn signal(container: &Child, signal: Signal) {
     let id = container.id().unwrap();

@@ -1,6 +1,9 @@
 //! Runs real scripts through the launcher. `tests/kubernetes` runs whole jobs in real pods.
 
 mod kubelet;
+#[expect(dead_code, reason = "these tests look for no program on PATH")]
+#[path = "../../../../tests/src/needs.rs"]
+mod needs;
 mod services;
 
 use orc_client::wire::setup::WorkspaceOrder;
@@ -11,7 +14,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
-use self::kubelet::{Kubelet, SCRIPTS, logged, signal, within};
+use self::kubelet::{Kubelet, SCRIPTS, can_start_containers, logged, signal, within};
 use super::*;
 use crate::tests::context;
 
@@ -20,6 +23,9 @@ const GATE: &str = "echo waiting; until [ -e go ]; do sleep 0.02; done";
 
 #[tokio::test]
 async fn a_script_runs_in_an_image_that_has_only_a_shell() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::new(Value::Null).await;
     let _container = kubelet.start();
     let script = r#"echo "$PWD $HOME $PATH $VERSION $OF_POOL $OWN $1"; cat "$ORC_INPUT" >&2; echo n=1 >> "$ORC_OUTPUT"
@@ -35,6 +41,9 @@ async fn a_script_runs_in_an_image_that_has_only_a_shell() {
 
 #[tokio::test]
 async fn a_failure_has_the_code_that_it_has_in_a_container() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::new(Value::Null).await;
     let _container = kubelet.start();
     for (payload, code, message) in [
@@ -54,6 +63,9 @@ async fn a_failure_has_the_code_that_it_has_in_a_container() {
 
 #[tokio::test]
 async fn the_worker_follows_no_link_that_a_script_leaves() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::new(Value::Null).await;
     let (_container, private) = (kubelet.start(), kubelet.volume.path().join(layout::WORKER_TEMP));
     std::fs::write(private.join("output"), "leaked=1").unwrap();
@@ -70,6 +82,9 @@ async fn the_worker_follows_no_link_that_a_script_leaves() {
 
 #[tokio::test]
 async fn the_processes_of_a_step_end_with_it_and_spare_a_parallel_step() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::new(Value::Null).await;
     let (_container, (ctx, _stop)) = (kubelet.start(), context());
     let parallel = kubelet.begin(&ctx, json!({ "run": format!("cd /dev; {GATE}; ps -o args") }));
@@ -89,6 +104,9 @@ async fn the_processes_of_a_step_end_with_it_and_spare_a_parallel_step() {
 
 #[tokio::test]
 async fn a_cancel_reaches_each_process_once_and_waits_for_its_cleanup() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::new(Value::Null).await;
     let (_container, (ctx, stop)) = (kubelet.start(), context());
     let child =
@@ -102,6 +120,9 @@ async fn a_cancel_reaches_each_process_once_and_waits_for_its_cleanup() {
 
 #[tokio::test]
 async fn a_script_that_ignores_its_stop_is_killed_and_so_is_an_abandoned_one() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::new(Value::Null).await;
     let _container = kubelet.start();
     let stubborn = "trap '' TERM; echo waiting; exec sleep 777";
@@ -122,6 +143,9 @@ async fn a_script_that_ignores_its_stop_is_killed_and_so_is_an_abandoned_one() {
 
 #[tokio::test]
 async fn a_step_waits_for_its_container_unless_that_cannot_start() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::new(Value::Null).await;
     for (kind, exits, code) in [
         ("unavailable", 0, "IMAGE_UNAVAILABLE"),
@@ -156,6 +180,9 @@ async fn interrupt(kubelet: &Kubelet) -> (JoinHandle<Result<Value, TaskError>>, 
 
 #[tokio::test]
 async fn only_a_current_report_of_its_memory_makes_a_verdict_of_a_killed_container() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::new(Value::Null).await;
     let (attempt, _stop) = interrupt(&kubelet).await;
     kubelet.report(SCRIPTS, "outOfMemory", 1);
@@ -167,6 +194,9 @@ async fn only_a_current_report_of_its_memory_makes_a_verdict_of_a_killed_contain
 
 #[tokio::test]
 async fn a_container_that_was_killed_between_steps_fails_no_step() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::new(Value::Null).await;
     let mut container = kubelet.start();
     kubelet.run(json!({ "run": ":" })).await.unwrap();
@@ -182,6 +212,9 @@ async fn a_container_that_was_killed_between_steps_fails_no_step() {
 
 #[tokio::test]
 async fn in_a_stopping_pod_scripts_go_on_and_a_failure_is_no_verdict() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::new(Value::Null).await;
     let (container, (ctx, _stop)) = (kubelet.start(), context());
     let attempt = kubelet.begin(&ctx, json!({ "run": GATE }));
@@ -197,6 +230,9 @@ async fn in_a_stopping_pod_scripts_go_on_and_a_failure_is_no_verdict() {
 
 #[tokio::test]
 async fn a_terminated_launcher_exits_after_its_worker() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::new(Value::Null).await;
     let mut container = kubelet.start();
     kubelet.run(json!({ "run": ":" })).await.unwrap();
@@ -208,6 +244,9 @@ async fn a_terminated_launcher_exits_after_its_worker() {
 
 #[tokio::test]
 async fn no_process_of_a_container_outlives_the_worker() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::new(Value::Null).await;
     let mut container = kubelet.start();
     let connection = kubelet.pod.0.launchers[0].accept().await;
@@ -222,6 +261,9 @@ async fn no_process_of_a_container_outlives_the_worker() {
 
 #[tokio::test]
 async fn a_later_step_with_pull_always_does_not_run_in_the_old_image() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::with_image(json!({ "image": "app", "pull": true }), Value::Null).await;
     kubelet.pod.0.first_attempt.set(("task_0".to_owned(), 1)).unwrap();
     let (mut old, (ctx, _stop)) = (kubelet.start_with("1"), context());
@@ -239,6 +281,9 @@ async fn a_later_step_with_pull_always_does_not_run_in_the_old_image() {
 
 #[tokio::test]
 async fn caches_follow_the_variables_of_an_image_and_not_its_pod() {
+    if !can_start_containers() {
+        return;
+    }
     let mut hashes = Vec::new();
     for version in ["1", "1", "2"] {
         let (kubelet, (ctx, _stop)) = (Kubelet::new(Value::Null).await, context());

@@ -18,6 +18,9 @@ async fn error_of(kubelet: &Kubelet) -> String {
 
 #[tokio::test]
 async fn a_service_is_ready_by_its_probe_however_late_that_begins() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::new(json!({ "image": "db", "ready": "check", "readyTimeout": 100 })).await;
     let (ctx, _stop) = context();
     kubelet.start_service().await;
@@ -34,6 +37,9 @@ async fn a_service_is_ready_by_its_probe_however_late_that_begins() {
 
 #[tokio::test]
 async fn a_ready_without_a_shell_fails_although_no_probe_begins() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::new(json!({ "image": "db", "ready": "check", "readyTimeout": 100 })).await;
     assert!(
         kubelet
@@ -45,6 +51,9 @@ async fn a_ready_without_a_shell_fails_although_no_probe_begins() {
 
 #[tokio::test]
 async fn without_ready_the_port_is_awaited_and_without_a_port_only_the_start() {
+    if !can_start_containers() {
+        return;
+    }
     let (socket, (ctx, _stop)) = (tokio::net::TcpSocket::new_v4().unwrap(), context());
     socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let port = socket.local_addr().unwrap().port();
@@ -64,6 +73,9 @@ async fn without_ready_the_port_is_awaited_and_without_a_port_only_the_start() {
 
 #[tokio::test]
 async fn each_end_of_a_service_fails_one_step_and_the_next_waits_for_its_return() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::new(json!({ "image": "db", "ready": "check", "readyTimeout": 100 })).await;
     kubelet.report(SERVICE, "outOfMemory", 1);
     kubelet.start_service().await;
@@ -80,6 +92,9 @@ async fn each_end_of_a_service_fails_one_step_and_the_next_waits_for_its_return(
 
 #[tokio::test]
 async fn a_service_that_crashed_before_its_hook_counts_as_started_again() {
+    if !can_start_containers() {
+        return;
+    }
     for is_back_before_the_report in [false, true] {
         let kubelet = Kubelet::new(json!({ "image": "db", "readyTimeout": 5000 })).await;
         kubelet.report(SERVICE, if is_back_before_the_report { "restarted" } else { "exited" }, 1);
@@ -108,6 +123,9 @@ async fn a_service_that_its_machine_has_killed_is_no_verdict() {
 
 #[tokio::test]
 async fn a_service_that_ends_while_the_image_of_its_need_is_missing_fails_no_step() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::new(json!({ "image": "db", "needs": ["store"] })).await;
     let (ctx, _stop) = context();
     let all =
@@ -126,6 +144,9 @@ async fn a_service_that_ends_while_the_image_of_its_need_is_missing_fails_no_ste
 
 #[tokio::test]
 async fn the_log_of_a_later_step_says_that_its_service_is_not_pulled_again() {
+    if !can_start_containers() {
+        return;
+    }
     let (kubelet, (ctx, _stop)) = (Kubelet::new(json!({ "image": "db", "pull": true })).await, context());
     kubelet.pod.0.first_attempt.set(("task_0".to_owned(), 1)).unwrap();
     kubelet.start_service().await;
@@ -153,6 +174,9 @@ fn a_changed_secret_does_not_make_another_service() {
 
 #[tokio::test]
 async fn the_hook_of_a_needed_service_waits_until_it_is_ready_or_its_time_is_over() {
+    if !can_start_containers() {
+        return;
+    }
     let (kubelet, listener) =
         (Kubelet::new(json!({ "image": "db" })).await, TcpListener::bind("127.0.0.1:0").await);
     let (check, listener) = (layout::ready_command(layout::MARKS.target), listener.unwrap());
@@ -179,6 +203,9 @@ async fn a_service_that_the_pod_lacks_is_named_with_the_cause() {
 
 #[tokio::test]
 async fn the_stop_of_a_service_waits_until_the_worker_is_gone() {
+    if !can_start_containers() {
+        return;
+    }
     let kubelet = Kubelet::new(json!({ "image": "db" })).await;
     let mut hook = kubelet.begin_in_service(&["/run/orc/bin/launcher", "wait", "/run/orc/socket/worker"], "");
     let (connection, _) = within(kubelet.pod.0._of_services[0].accept()).await.unwrap();
