@@ -77,6 +77,14 @@ open_enum! {
         OutOfMemory => "outOfMemory",
         /// The container's program has ended.
         Exited => "exited",
+        /// The container's program has ended, and runs again.
+        Restarted => "restarted",
+        /// The container has ended through a fault of its machine.
+        Lost => "lost",
+        /// The last pull of the image has failed, but the next one may succeed.
+        PullFailing => "pullFailing",
+        /// The container cannot be created until the operator repairs the pool.
+        Blocked => "blocked",
     }
 }
 

@@ -49,18 +49,6 @@ pub const OUTPUT_MARK: &str = "output";
 /// The variable in a service's container that holds its `ready`, which may contain a secret.
 pub const READY_VARIABLE: &str = "ORC_READY";
 
-/// The kinds of faults that the bridge reports to the worker, beside those that the API names.
-pub mod fault {
-    /// The last pull has failed, but the kubelet's next one may succeed.
-    pub const PULL_FAILING: &str = "pullFailing";
-    /// The container cannot be created until the operator repairs the pool.
-    pub const BLOCKED: &str = "blocked";
-    /// The container has ended through a fault of its machine.
-    pub const LOST: &str = "lost";
-    /// The container's program has ended, and runs again.
-    pub const RESTARTED: &str = "restarted";
-}
-
 /// The contents of a pod. It holds secrets.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -7,7 +7,6 @@ use orc_client::wire::container::Container;
 use orc_client::wire::pools::{ContainerFault, FaultKind};
 use orc_client::wire::{LogStream, codes};
 use orc_client::{TaskCtx, TaskError};
-use orc_internal::pod::fault;
 use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep};
 
@@ -162,7 +161,7 @@ impl Pod {
                         format!("the container of {image} ends at its start: {}. {advice}", fault.message),
                     );
                 }
-                kind if kind.as_str() == fault::LOST => {
+                FaultKind::Lost => {
                     let reason = format!("the container of {image} has stopped: {}", fault.message);
                     return self.give_up(ctx, &reason).await;
                 }
@@ -235,7 +234,7 @@ impl Wait {
                     "Check its name, and the `imagePullSecrets` of the pool",
                 ));
             }
-            Some(fault) if fault.kind.as_str() == fault::PULL_FAILING => {
+            Some(fault) if fault.kind == FaultKind::PullFailing => {
                 if self.pull_fails_since.get_or_insert_with(Instant::now).elapsed() >= PULL_PATIENCE {
                     let advice = format!(
                         "It has tried for {PULL_PATIENCE:?}: check that its machine reaches the registry"
@@ -244,7 +243,7 @@ impl Wait {
                 }
                 format!("Kubernetes will try the pull again: {}", fault.message)
             }
-            Some(fault) if fault.kind.as_str() == fault::BLOCKED => {
+            Some(fault) if fault.kind == FaultKind::Blocked => {
                 format!(
                     "Kubernetes cannot create the container, so check the pool's template: {}",
                     fault.message

@@ -12,7 +12,7 @@ use orc_client::wire::LogStream;
 use orc_client::wire::container::Service;
 use orc_client::wire::pools::FaultKind;
 use orc_client::{TaskCtx, TaskError};
-use orc_internal::pod::{self as layout, PlannedService, fault};
+use orc_internal::pod::{self as layout, PlannedService};
 use orc_internal::redaction::End;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
@@ -193,7 +193,7 @@ impl Pod {
             reported.max(known.count.saturating_add(marks.saturating_sub(known.marks.saturating_add(1))));
         if count == known.count {
             // The kubelet shows a container as running only after its hook, so the last mark is that of this start.
-            if reported == count && fault.is_some_and(|fault| fault.kind.as_str() == fault::RESTARTED) {
+            if reported == count && fault.is_some_and(|fault| fault.kind == FaultKind::Restarted) {
                 self.remember(name, KnownEnds { count, marks: known.marks.min(marks.saturating_sub(1)) });
             }
             return None;
@@ -206,7 +206,7 @@ impl Pod {
             KnownEnds { count, marks: marks.min(known.marks.saturating_add(count - known.count)) },
         );
         Some(match fault {
-            Some(fault) if fault.kind.as_str() == fault::LOST => {
+            Some(fault) if fault.kind == FaultKind::Lost => {
                 self.give_up(ctx, &format!("the service {name} has stopped: {}", fault.message)).await
             }
             Some(fault) if fault.kind == FaultKind::OutOfMemory => out_of_memory(

@@ -12,7 +12,6 @@ mod tests;
 use std::time::{Duration, Instant};
 
 use orc_client::wire::pools::{ClaimReport, ClaimState, ContainerFault, FaultKind};
-use orc_internal::pod::fault;
 use serde_json::Value;
 
 use super::pod::{SCRIPT_PREFIX, SERVICE_PREFIX, WORKER_CONTAINER};
@@ -153,11 +152,11 @@ fn fault_of(spec: &Value, container: &Value, earlier: Option<&ContainerFault>) -
     let end = end?;
     let (kind, note) = match text(&end["reason"]) {
         "OOMKilled" if spec["resources"]["limits"]["memory"].is_null() => {
-            (fault::LOST.into(), "it has no memory limit, so its machine lacked memory, and ")
+            (FaultKind::Lost, "it has no memory limit, so its machine lacked memory, and ")
         }
         "OOMKilled" => (FaultKind::OutOfMemory, ""),
-        reason if !SEEN_ENDS.contains(&reason) => (fault::LOST.into(), ""),
-        _ if is_running(container) => (fault::RESTARTED.into(), ""),
+        reason if !SEEN_ENDS.contains(&reason) => (FaultKind::Lost, ""),
+        _ if is_running(container) => (FaultKind::Restarted, ""),
         _ => (FaultKind::Exited, ""),
     };
     Some(ContainerFault::new(kind, format!("{note}it {}", describe_end(end)), exits))
@@ -169,12 +168,12 @@ fn obstacle(container: &Value) -> Option<(FaultKind, String)> {
     let (reason, message) = (text(&waiting["reason"]), text(&waiting["message"]));
     let kind = match reason {
         "InvalidImageName" | "ErrImageNeverPull" | "SignatureValidationFailed" => FaultKind::Unavailable,
-        "CreateContainerConfigError" | "CreateContainerError" => fault::BLOCKED.into(),
+        "CreateContainerConfigError" | "CreateContainerError" => FaultKind::Blocked,
         "ErrImagePull" | "ImagePullBackOff" | "RegistryUnavailable" | "ImageInspectError" => {
             // The first two reasons alternate, with the same cause.
             let cause = message.split_once("ErrImagePull: ").map_or(message, |(_, cause)| cause);
             let is_final = FINAL_PULL_WORDS.iter().any(|words| cause.contains(words));
-            let kind = if is_final { FaultKind::Unavailable } else { fault::PULL_FAILING.into() };
+            let kind = if is_final { FaultKind::Unavailable } else { FaultKind::PullFailing };
             return Some((kind, cause.to_owned()));
         }
         _ => return None,
