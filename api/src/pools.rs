@@ -85,6 +85,10 @@ open_enum! {
         PullFailing => "pullFailing",
         /// The container cannot be created until the operator repairs the pool.
         Blocked => "blocked",
+        /// The container has pulled the image of another one again, and the image is unchanged. This is no fault.
+        ImageUnchanged => "imageUnchanged",
+        /// The container has pulled the image of another one again, and the tag has moved.
+        ImageChanged => "imageChanged",
     }
 }
 

@@ -120,6 +120,7 @@ struct Guarded {
 
 impl TaskHandler for Guarded {
     fn run(&self, ctx: TaskCtx, payload: Raw) -> BoxFuture<'static, Result<Raw, TaskError>> {
+        self.workdir.pod.iter().for_each(|pod| pod.record_attempt(&ctx));
         let work = self.run_on_disk(ctx.clone(), payload);
         async move { work.await.inspect_err(|error| ctx.end_without_verdict(ending_of(error))) }.boxed()
     }

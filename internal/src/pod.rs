@@ -49,6 +49,9 @@ pub const OUTPUT_MARK: &str = "output";
 /// The variable in a service's container that holds its `ready`, which may contain a secret.
 pub const READY_VARIABLE: &str = "ORC_READY";
 
+/// With the name of a container that has `pull: always`, this is the name of its puller. See [`Plan::pullers`].
+pub const PULLER_PREFIX: &str = "puller-";
+
 /// The contents of a pod. It holds secrets.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -64,6 +67,23 @@ pub struct Plan {
     pub omitted_services: BTreeMap<String, String>,
     /// The operator's variables for scripts.
     pub env: Vec<(String, String)>,
+}
+
+impl Plan {
+    /// The names and settings of the containers that run nothing, and only pull the image of another container.
+    ///
+    /// The kubelet pulls only when it starts a container. The restart of a puller shows whether a tag has moved, and
+    /// disturbs no program.
+    pub fn pullers(&self) -> impl Iterator<Item = (String, Container)> {
+        let of_scripts = self.containers.iter().map(|(name, setting)| (name, &setting.image, setting.pull));
+        let of_services =
+            self.services.values().map(|one| (&one.container, &one.service.image, one.service.pull));
+        of_scripts.chain(of_services).filter(|(_, _, pull)| *pull).map(|(name, image, pull)| {
+            let mut setting = Container::default();
+            (setting.image, setting.pull) = (image.clone(), pull);
+            (format!("{PULLER_PREFIX}{name}"), setting)
+        })
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -214,6 +214,7 @@ def containerd_settings(folder: Path) -> str:
         disable_apparmor = true
         stats_collect_period = 60
         cni = {{ bin_dir = "{host.CNI_PLUGINS}", conf_dir = "{folder}/cni" }}
+        registry.config_path = "{folder.parent}/registries"
     """
 
 

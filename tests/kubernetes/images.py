@@ -1,4 +1,4 @@
-"""Makes images of local programs, and loads them into each machine. The cluster reaches no registry."""
+"""Makes images of local programs, and loads them into each machine. The cluster reaches no public registry."""
 
 import hashlib
 import io

@@ -1,13 +1,19 @@
-"""A release with a pool and no fixed worker, and a git server for its repositories."""
+"""A release with a pool and no fixed worker, and servers for its repositories and images."""
 
 import json
 import os
 import secrets
+import subprocess
+import sys
+import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from datetime import datetime
+from pathlib import Path
 from typing import Any
 
+import images
+import registry
 from chart import Release
 from cluster import ADDRESS, Kubernetes, Manifest
 from processes import Failed
@@ -109,6 +115,31 @@ def repository(kubernetes: Kubernetes) -> Iterator[Repository]:
         port,
     ):
         yield Repository(kubernetes, name, port)
+
+
+class Registry:
+    def __init__(self, kubernetes: Kubernetes, name: str, port: int) -> None:
+        self.folder, self.image = kubernetes.folder / name, f"{ADDRESS}:{port}/app:latest"
+        settings = kubernetes.folder / f"registries/{ADDRESS}:{port}/hosts.toml"
+        settings.parent.mkdir(parents=True, exist_ok=True)
+        settings.write_text(f'[host."http://{ADDRESS}:{port}"]\n')
+
+    def push(self, version: int) -> None:
+        """Moves the tag of `image` to a busybox with the variable VERSION."""
+        with tempfile.TemporaryDirectory() as root:
+            Path(root, "bin").mkdir()
+            images.add_busybox(Path(root))
+            layer = subprocess.check_output(["tar", "-C", root, "--mode=a+rX", "-c", "."])
+        files = {"type": "layers", "diff_ids": [registry.digest(layer)]}
+        config = {"Env": ["PATH=/bin", f"VERSION={version}"]}
+        described = {"os": "linux", "architecture": images.ARCHITECTURE, "config": config, "rootfs": files}
+        registry.push(self.folder, "latest", json.dumps(described).encode(), layer)
+
+
+@contextmanager
+def image_registry(kubernetes: Kubernetes) -> Iterator[Registry]:
+    with server(kubernetes, sys.executable, registry.__file__, "{folder}", ADDRESS, "{port}") as (name, port):
+        yield Registry(kubernetes, name, port)
 
 
 def runs_of_repository(release: Release) -> list[Any]:

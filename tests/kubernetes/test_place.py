@@ -11,6 +11,7 @@ from cluster import Manifest
 REDIS = ["redis-server", "--protected-mode", "no", "--save", ""]
 MISSING = "localhost/missing:1"
 INVALID = "localhost/Capital:1"
+UNTIL_BUSY = "until [ -e /tmp/busy ]; do sleep 0.1; done"
 
 
 def passed(release: Release, run_id: str) -> str:
@@ -102,6 +103,33 @@ def test_a_step_that_its_pod_cannot_serve_says_why(release: Release) -> None:
     for run_id, words in runs:
         error = failure(release, run_id)
         assert all(word in error for word in words), error
+
+
+def test_no_step_with_pull_always_uses_an_image_whose_tag_has_moved(release: Release) -> None:
+    pool.install(release)
+    with pool.image_registry(release.kubernetes) as registry:
+        registry.push(1)
+        image = {"name": registry.image, "pull": "always"}
+        service = {"image": registry.image, "pull": "always", "command": ["sleep", "600"]}
+        gate = {"run": 'echo "waiting in $HOSTNAME"; until [ -e /tmp/go ]; do sleep 0.1; done'}
+        served = {"image": images.BUSYBOX, "services": {"app": service}, "run": "echo served"}
+        script = {"image": image, "run": "echo version $VERSION"}
+        occupant = {"image": image, "run": "touch /tmp/busy; until [ -e /tmp/done ]; do sleep 0.1; done"}
+        busy = {"parallel": [occupant, {"steps": [gate, script], "finally": [{"run": "touch /tmp/done"}]}]}
+        jobs: list[list[Manifest]] = [[gate, served], [gate, served], [gate, script], [busy]]
+        runs = [pool.start(release, *steps, workspace=True) for steps in jobs]
+        pods = [waiting_pod(release, run_id, attempt=1) for run_id in runs]
+
+        in_jobs(release, "exec", pods[0], "--container=script-1", "--", "touch", "/tmp/go")
+        assert "served" in passed(release, runs[0])
+        in_jobs(release, "exec", pods[3], "--container=script-1", "--", "sh", "-c", UNTIL_BUSY)
+        registry.push(2)
+        for pod in pods[1:]:
+            in_jobs(release, "exec", pod, "--container=script-1", "--", "touch", "/tmp/go")
+        assert "the service app already runs in the old one" in failure(release, runs[1])
+        assert "version 2" in passed(release, runs[2])
+        assert "another step already runs in the old one" in failure(release, runs[3])
+    pool.wait_until_clean(release)
 
 
 def test_a_sealed_job_continues_in_another_pod_with_its_home_and_tmp(release: Release) -> None:

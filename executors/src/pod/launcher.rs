@@ -10,7 +10,7 @@ use orc_client::wire::container::Container;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Mutex as AsyncMutex, RwLock};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::Volume;
 
@@ -31,8 +31,8 @@ pub(super) struct Launcher {
     starts: Mutex<([u8; 16], u32)>,
     /// Each running program holds this for reading, and a restart for writing.
     pub(super) usage: RwLock<()>,
-    /// Held during a restart, so that another step can wait for it.
-    pub(super) restart: AsyncMutex<()>,
+    /// When the latest finished pull of the image began. Held during a pull, so that other steps can wait for it.
+    pub(super) pulled_at: AsyncMutex<Option<Instant>>,
 }
 
 /// An unused connection from a running container.
@@ -57,8 +57,8 @@ pub(super) struct Request {
 impl Launcher {
     pub(super) fn listen(volume: &Volume, name: &str, setting: &Container) -> io::Result<Self> {
         let listener = volume.listen(name)?;
-        let (starts, usage, restart) = Default::default();
-        Ok(Self { name: name.to_owned(), setting: setting.clone(), listener, starts, usage, restart })
+        let (starts, usage, pulled_at) = Default::default();
+        Ok(Self { name: name.to_owned(), setting: setting.clone(), listener, starts, usage, pulled_at })
     }
 
     /// Waits until the container runs.

@@ -8,6 +8,7 @@
 
 mod files;
 mod launcher;
+mod pulls;
 mod reports;
 mod script;
 mod services;
@@ -59,6 +60,7 @@ struct Parts {
     plan: Plan,
     volume: Arc<Volume>,
     launchers: Vec<Launcher>,
+    pullers: Vec<Launcher>,
     /// The services of a stopping pod run until these sockets close.
     _of_services: Vec<UnixListener>,
     reports: Reports,
@@ -101,6 +103,8 @@ impl Pod {
         let launchers =
             plan.containers.iter().map(|(name, setting)| Launcher::listen(&volume, name, setting));
         let launchers = launchers.collect::<io::Result<_>>()?;
+        let pullers = plan.pullers().map(|(name, setting)| Launcher::listen(&volume, &name, &setting));
+        let pullers = pullers.collect::<io::Result<_>>()?;
         let of_services = plan.services.values().map(|service| volume.listen(&service.container));
         let of_services = of_services.collect::<io::Result<_>>()?;
         let workspaces = Workspaces::in_pod(Arc::clone(&volume), &plan.claim, client.clone()).await?;
@@ -111,6 +115,7 @@ impl Pod {
             plan,
             volume,
             launchers,
+            pullers,
             _of_services: of_services,
             known_ends: Mutex::default(),
             first_attempt: OnceLock::new(),
@@ -164,11 +169,6 @@ impl Pod {
         if self.is_stopping() && !ctx.is_cancelled() {
             self.give_up(ctx, "the step has failed while its pod was stopping").await
         }
-    }
-
-    fn is_first_attempt(&self, ctx: &TaskCtx) -> bool {
-        let attempt = (ctx.task_id().to_owned(), ctx.token());
-        *self.0.first_attempt.get_or_init(|| attempt.clone()) == attempt
     }
 
     fn is_stopping(&self) -> bool {

@@ -91,34 +91,6 @@ impl Pod {
         }
     }
 
-    /// Keeps the promise of `pull: always`, or logs why not. The kubelet pulls only when it starts a container.
-    pub(crate) async fn refresh_image(&self, ctx: &TaskCtx, setting: &Container) -> Result<(), TaskError> {
-        if self.is_first_attempt(ctx) || !setting.pull {
-            return Ok(());
-        }
-        let (launcher, image) = (self.launcher(setting)?, &setting.image);
-        let starts = launcher.start_count().max(1);
-        let _restart = launcher.restart.lock().await;
-        // Steps that begin together share one restart.
-        if launcher.start_count() > starts {
-            return Ok(());
-        }
-        let Ok(_usage) = launcher.usage.try_write() else {
-            let warning = format!(
-                "Warning: the image {image} is not pulled again, because another step or a service runs in its \
-                 container. For a new pull, give this step a `workspace` of its own"
-            );
-            ctx.log_to(&LogStream::System, warning);
-            return Ok(());
-        };
-        let line = format!(
-            "Restarting the container to pull the image {image}. Kubernetes pauses longer before each restart"
-        );
-        ctx.log_to(&LogStream::System, line);
-        self.connect(ctx, launcher).await?.restart_container().await;
-        self.connect(ctx, launcher).await.map(drop)
-    }
-
     /// Identifies an image for its caches. The worker cannot see its layers, but most images name versions in variables.
     pub(crate) async fn image_hash(&self, ctx: &TaskCtx, setting: &Container) -> Result<String, TaskError> {
         let mut env = self.connect(ctx, self.launcher(setting)?).await?.env;
@@ -128,7 +100,7 @@ impl Pod {
         Ok(hex::encode(Sha256::digest(serde_json::json!([setting.image, env]).to_string())))
     }
 
-    async fn connect(&self, ctx: &TaskCtx, launcher: &Launcher) -> Result<Connection, TaskError> {
+    pub(super) async fn connect(&self, ctx: &TaskCtx, launcher: &Launcher) -> Result<Connection, TaskError> {
         tokio::select! {
             biased;
             connection = launcher.accept() => Ok(connection),

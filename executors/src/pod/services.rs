@@ -46,7 +46,8 @@ impl Pod {
             let planned = self.planned(ctx, name, service)?;
             waits.push(async move {
                 self.await_start_of_needs(ctx, name, planned, services).await;
-                self.await_service(ctx, name, planned).await
+                self.await_service(ctx, name, planned).await?;
+                Box::pin(self.check_service_image(ctx, name, planned)).await
             });
         }
         futures::future::try_join_all(waits).await.map(drop)
@@ -76,18 +77,12 @@ impl Pod {
             );
             TaskError::permanent(NOT_IN_POD, message)
         })?;
-        let warn = |what: &str| {
-            let advice = "For a new start, give this step a `workspace` of its own";
-            ctx.log_to(
-                &LogStream::System,
-                format!("Warning: the service {name} has started with the pod, {what}. {advice}"),
-            );
-        };
         if planned.service != *service {
-            warn("and has the earlier value of a secret that has changed");
-        }
-        if !self.is_first_attempt(ctx) && service.pull {
-            warn("so its image is not pulled again");
+            let warning = format!(
+                "Warning: the service {name} has started with the pod, and has the earlier value of a secret that has \
+                 changed. For a new start, give this step a `workspace` of its own"
+            );
+            ctx.log_to(&LogStream::System, warning);
         }
         Ok(planned)
     }

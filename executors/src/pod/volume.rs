@@ -38,6 +38,7 @@ impl Volume {
             (self.workspaces(), 0o700),
         ];
         let names = plan.containers.keys().chain(plan.services.values().map(|service| &service.container));
+        let names = names.cloned().chain(plan.pullers().map(|(name, _)| name));
         folders.extend(names.map(|name| (self.path(layout::SOCKETS).join(name), 0o755)));
         folders.extend(plan.services.values().map(|service| (self.marks(&service.container), 0o777)));
         for (folder, mode) in folders {

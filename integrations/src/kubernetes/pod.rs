@@ -88,6 +88,9 @@ pub(super) fn build(claim: &str, job: &ClaimedJob, settings: &PodSettings) -> Re
     for name in start_order(&job.services)? {
         containers.push(builder.service(name, &plan.services[name])?);
     }
+    for (name, setting) in plan.pullers() {
+        containers.push(builder.launcher_container(&name, &setting)?);
+    }
     let mut pod = json!({
         "metadata": { "annotations": { "kubectl.kubernetes.io/default-container": WORKER_CONTAINER } },
         "spec": {
@@ -122,13 +125,6 @@ fn plan(claim: &str, job: &ClaimedJob, settings: &PodSettings) -> Result<Plan, S
             containers.insert(format!("{SCRIPT_PREFIX}{}", containers.len() + 1), container.clone());
         }
     }
-    let count = containers.len() + job.services.len();
-    if count > CONTAINERS_MAX {
-        return Err(format!(
-            "it has {count} different `image` settings and services, and a pod takes at most {CONTAINERS_MAX}: \
-             give some of its steps a `workspace` of their own"
-        ));
-    }
     let (mut services, mut ports) = (BTreeMap::new(), BTreeMap::new());
     for (index, (name, service)) in job.services.iter().enumerate() {
         if let Some((port, other)) = service.port.and_then(|port| Some((port, ports.insert(port, name)?))) {
@@ -141,7 +137,16 @@ fn plan(claim: &str, job: &ClaimedJob, settings: &PodSettings) -> Result<Plan, S
         services.insert(name.clone(), PlannedService { container, service: service.clone() });
     }
     let (omitted_services, env) = (job.omitted_services.clone(), settings.env.clone());
-    Ok(Plan { claim: claim.to_owned(), default_container, containers, services, omitted_services, env })
+    let plan =
+        Plan { claim: claim.to_owned(), default_container, containers, services, omitted_services, env };
+    let count = plan.containers.len() + plan.services.len() + plan.pullers().count();
+    if count > CONTAINERS_MAX {
+        return Err(format!(
+            "its `image` settings and services need {count} containers, and a pod takes at most {CONTAINERS_MAX}: \
+             give some of its steps a `workspace` of their own"
+        ));
+    }
+    Ok(plan)
 }
 
 /// Puts each service after those that it needs. The pod may lack a needed one, for which its steps then fail.
@@ -221,12 +226,16 @@ impl Builder<'_> {
         Ok((init, base))
     }
 
-    fn script(&self, name: &str, setting: &Container) -> Result<Value, String> {
+    fn launcher_container(&self, name: &str, setting: &Container) -> Result<Value, String> {
         let mut container = self.step(name, &setting.image, setting.pull, setting.memory, setting.cpus)?;
+        merge(&mut container, &json!({ "command": [launcher(), "serve", socket()], "workingDir": "/" }));
+        Ok(container)
+    }
+
+    fn script(&self, name: &str, setting: &Container) -> Result<Value, String> {
+        let mut container = self.launcher_container(name, setting)?;
         let mounts = layout::SHARED.map(|shared| mount(shared, None, false));
-        let own =
-            json!({ "command": [launcher(), "serve", socket()], "workingDir": "/", "volumeMounts": mounts });
-        merge(&mut container, &own);
+        merge(&mut container, &json!({ "volumeMounts": mounts }));
         if let Some(user) = &setting.user {
             merge(&mut container, &json!({ "securityContext": run_as(&text(user))? }));
         }

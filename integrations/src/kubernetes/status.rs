@@ -12,6 +12,7 @@ mod tests;
 use std::time::{Duration, Instant};
 
 use orc_client::wire::pools::{ClaimReport, ClaimState, ContainerFault, FaultKind};
+use orc_internal::pod::PULLER_PREFIX;
 use serde_json::Value;
 
 use super::pod::{SCRIPT_PREFIX, SERVICE_PREFIX, WORKER_CONTAINER};
@@ -127,9 +128,9 @@ impl History {
         }
         for spec in list(&pod["spec"]["containers"]) {
             let name = text(&spec["name"]);
-            if name.starts_with(SCRIPT_PREFIX) || name.starts_with(SERVICE_PREFIX) {
+            if [SCRIPT_PREFIX, SERVICE_PREFIX, PULLER_PREFIX].iter().any(|prefix| name.starts_with(prefix)) {
                 let earlier = self.last.as_ref().and_then(|last| last.faults.get(name));
-                let fault = fault_of(spec, container(pod, name), earlier);
+                let fault = comparison(pod, name).or_else(|| fault_of(spec, container(pod, name), earlier));
                 report.faults.extend(fault.map(|fault| (name.to_owned(), fault)));
             }
         }
@@ -139,9 +140,7 @@ impl History {
 
 fn fault_of(spec: &Value, container: &Value, earlier: Option<&ContainerFault>) -> Option<ContainerFault> {
     let end = ends(container).next();
-    let restarts =
-        container["restartCount"].as_u64().and_then(|count| u32::try_from(count).ok()).unwrap_or(0);
-    let exits = restarts.saturating_add(u32::from(end.is_some() && !is_running(container)));
+    let exits = restart_count(container).saturating_add(u32::from(end.is_some() && !is_running(container)));
     if let Some((kind, cause)) = obstacle(container) {
         // Before Kubernetes 1.32, the pause between two pulls does not repeat the error.
         let is_pause = cause.starts_with("Back-off pulling");
@@ -160,6 +159,23 @@ fn fault_of(spec: &Value, container: &Value, earlier: Option<&ContainerFault>) -
         _ => (FaultKind::Exited, ""),
     };
     Some(ContainerFault::new(kind, format!("{note}it {}", describe_end(end)), exits))
+}
+
+/// The result of a puller's restart. It ignores the last end, which a kubelet can forget at once.
+fn comparison(pod: &Value, name: &str) -> Option<ContainerFault> {
+    let (other, puller) = (container(pod, name.strip_prefix(PULLER_PREFIX)?), container(pod, name));
+    let exits = Some(restart_count(puller)).filter(|count| *count > 0 && is_running(puller))?;
+    match [other, puller].map(|container| text(&container["imageID"])) {
+        ["", _] | [_, ""] => None,
+        [used, pulled] if used == pulled => Some(ContainerFault::new(FaultKind::ImageUnchanged, "", exits)),
+        [used, pulled] => {
+            Some(ContainerFault::new(FaultKind::ImageChanged, format!("from {used} to {pulled}"), exits))
+        }
+    }
+}
+
+fn restart_count(container: &Value) -> u32 {
+    container["restartCount"].as_u64().and_then(|count| u32::try_from(count).ok()).unwrap_or(0)
 }
 
 /// Why the kubelet cannot start a container.

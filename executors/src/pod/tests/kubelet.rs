@@ -71,11 +71,21 @@ impl Kubelet {
     }
 
     pub(super) fn start_with(&self, version: &str) -> Child {
+        self.start_launcher(SCRIPTS, version)
+    }
+
+    /// Starts a puller, and starts it again when the worker has ended it.
+    pub(super) async fn restart_puller(&self, name: &str) -> Child {
+        assert!(!within(self.start_launcher(name, "1").wait()).await.unwrap().success());
+        self.start_launcher(name, "2")
+    }
+
+    pub(super) fn start_launcher(&self, name: &str, version: &str) -> Child {
         let mut command = self.container();
         for shared in layout::SHARED {
             command.arg("--bind").arg(self.path(shared, "")).arg(shared.target);
         }
-        command.arg("--ro-bind").arg(self.path(layout::SOCKETS, SCRIPTS)).arg(layout::SOCKETS.target);
+        command.arg("--ro-bind").arg(self.path(layout::SOCKETS, name)).arg(layout::SOCKETS.target);
         command.args(["--setenv", "VERSION", version, "--setenv", "HOSTNAME", &crate::random_name()]);
         command.args(["--unshare-net", "/run/orc/bin/launcher", "serve", "/run/orc/socket/worker"]);
         command.spawn().expect("bubblewrap is installed")

@@ -273,9 +273,18 @@ async fn a_later_step_with_pull_always_does_not_run_in_the_old_image() {
     logged(&ctx, "Waiting for the container").await;
     let _new = kubelet.start_with("2");
     logged(&ctx, "waiting").await;
-    let (parallel, _stop) = context();
-    within(kubelet.begin(&parallel, json!({ "run": "touch /dev/go" }))).await.unwrap().unwrap();
-    logged(&parallel, "is not pulled again").await;
+    let (name, payload) = ("puller-script-1", json!({ "run": "touch /dev/go" }));
+    let ((second, _stop), (third, _stop_third)) = (context(), context());
+    let parallel = kubelet.begin(&second, payload.clone());
+    let mut puller = kubelet.restart_puller(name).await;
+    kubelet.report(name, "imageChanged", 1);
+    let error = within(parallel).await.unwrap().unwrap_err();
+    assert!(error.code == NOT_IN_POD && error.message.contains("app has changed"), "{error:?}");
+    let parallel = kubelet.begin(&third, payload);
+    within(puller.wait()).await.unwrap();
+    let _puller = kubelet.start_launcher(name, "3");
+    kubelet.report(name, "imageUnchanged", 2);
+    within(parallel).await.unwrap().unwrap();
     assert_eq!(within(attempt).await.unwrap().unwrap()["stdout"], "waiting\nversion 2\n");
 }
 

@@ -143,15 +143,32 @@ async fn a_service_that_ends_while_the_image_of_its_need_is_missing_fails_no_ste
 }
 
 #[tokio::test]
-async fn the_log_of_a_later_step_says_that_its_service_is_not_pulled_again() {
+async fn a_later_step_with_pull_always_does_not_use_a_service_in_the_old_image() {
     if !can_start_containers() {
         return;
     }
     let (kubelet, (ctx, _stop)) = (Kubelet::new(json!({ "image": "db", "pull": true })).await, context());
-    kubelet.pod.0.first_attempt.set(("task_0".to_owned(), 1)).unwrap();
     kubelet.start_service().await;
-    awaited(&kubelet, &ctx).await.unwrap();
-    logged(&ctx, "its image is not pulled again").await;
+    let name = "puller-service-1";
+    let unchanged = async {
+        let puller = kubelet.restart_puller(name).await;
+        kubelet.report(name, "imageUnchanged", 1);
+        puller
+    };
+    let (waited, mut puller) = tokio::join!(awaited(&kubelet, &ctx), unchanged);
+    waited.unwrap();
+
+    let (next, _stop) = context();
+    let changed = async {
+        within(puller.wait()).await.unwrap();
+        let puller = kubelet.start_launcher(name, "3");
+        // The worker has the report of the earlier pull until now.
+        logged(&next, "whether db has changed").await;
+        kubelet.report(name, "imageChanged", 2);
+        puller
+    };
+    let error = tokio::join!(awaited(&kubelet, &next), changed).0.unwrap_err();
+    assert!(error.code == NOT_IN_POD && error.message.contains("the service db already runs"), "{error:?}");
 }
 
 #[test]

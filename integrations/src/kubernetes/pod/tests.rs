@@ -36,8 +36,10 @@ fn each_distinct_setting_gets_one_container_with_its_resources() {
     let defaults = json!({ "requests": { "cpu": "2", "memory": "1Gi" } });
     let template = json!({ "spec": { "containers": [{ "name": "step", "resources": defaults }] } });
     let spec = spec(json!({ "containers": containers, "hasPlainScript": true }), template);
-    assert_eq!(each(&spec["containers"], "image"), ["orc:1", "node", "node", "debian:13"]);
+    assert_eq!(each(&spec["containers"], "image"), ["orc:1", "node", "node", "debian:13", "node"]);
     assert_eq!(each(&spec["containers"], "imagePullPolicy")[1..3], ["Always", "IfNotPresent"]);
+    let puller = ["name", "imagePullPolicy", "resources"].map(|field| &spec["containers"][4][field]);
+    assert_eq!(puller, [&json!("puller-script-1"), &json!("Always"), &defaults]);
     let own = json!({
         "requests": { "cpu": "500m", "memory": "1024" },
         "limits": { "cpu": "500m", "memory": "1024", "nvidia.com/gpu": "2" },
@@ -161,7 +163,7 @@ fn a_job_that_fits_no_pod_is_refused_with_the_reason() {
         (json!({ "containers": [{ "image": "a", "user": "1:-1" }] }), "not `1:-1`"),
         (json!({ "containers": [{ "image": "a", "gpus": "all" }] }), "not `all`"),
         (json!({ "containers": [{ "image": "a", "gpus": "1" }], "isConfined": true }), "closed to forks"),
-        (json!({ "containers": many }), "65 different `image` settings"),
+        (json!({ "containers": many }), "need 65 containers"),
         (json!({ "containers": [{ "image": "" }] }), "not the name of an image"),
     ] {
         let error = built(job, Value::Null).unwrap_err();

@@ -147,6 +147,31 @@ fn a_fault_of_the_registry_or_the_machine_is_not_one_of_the_job() {
 }
 
 #[test]
+fn the_restart_of_a_puller_shows_whether_the_tag_has_moved() {
+    let name = "puller-service-1";
+    let without_last_end = json!({ "name": name, "state": { "running": {} }, "restartCount": 1 });
+    for (mut puller, pulled, expected) in [
+        (without_last_end, "db@1", "imageUnchanged:1"),
+        (running(name), "db@1", ""),
+        (after("Error", running(name)), "db@1", "imageUnchanged:1"),
+        (after("Error", running(name)), "db@2", "imageChanged:1"),
+        (after("Error", running(name)), "", "restarted:1"),
+        (after("Error", waiting(name, "CrashLoopBackOff", "")), "db@1", "exited:2"),
+        (after("Error", waiting(name, "ErrImagePull", "429 Too Many Requests")), "db@1", "pullFailing:2"),
+    ] {
+        let mut service = running("service-1");
+        (service["imageID"], puller["imageID"]) = ("db@1".into(), pulled.into());
+        let mut pod = pod(&[running("worker"), service, puller]);
+        pod["spec"]["containers"].as_array_mut().unwrap().push(json!({ "name": name }));
+        let fault = report(&pod, true).faults.remove(name);
+        assert_eq!(
+            fault.map(|fault| format!("{}:{}", fault.kind, fault.exits)).unwrap_or_default(),
+            expected
+        );
+    }
+}
+
+#[test]
 fn the_pause_between_two_pulls_changes_no_report() {
     let mut history = History::default();
     let reports = [
