@@ -269,7 +269,7 @@ impl Runtime {
                     }
                 }
                 Some(ended) = self.ended.1.recv() => self.collect_results(ended).await,
-                Some(reply) = self.replies.1.recv() => self.enqueue(&reply.into()),
+                Some(reply) = self.replies.1.recv() => self.collect_replies(reply).await,
                 acks = self.durable.next() => acks.iter().for_each(|message| self.enqueue(message)),
                 () = self.logs.due(), if self.outbox.is_empty() => {}
                 written = outgoing.write(&mut self.outbox), if !self.outbox.is_empty() => {
@@ -352,6 +352,18 @@ impl Runtime {
         }
         while let Ok(ended) = self.ended.1.try_recv() {
             self.held.end(&ended.task_id, ended.token, ended.line);
+        }
+    }
+
+    /// Like [`Self::collect_results`]. Without the yield, Tokio would run the writer between any two handlers, and
+    /// each reply would cost a system call on both sides.
+    async fn collect_replies(&mut self, first: Reply) {
+        self.enqueue(&first.into());
+        if self.worker.messages.is_busy() {
+            tokio::task::yield_now().await;
+        }
+        while let Ok(reply) = self.replies.1.try_recv() {
+            self.enqueue(&reply.into());
         }
     }
 

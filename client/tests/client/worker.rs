@@ -99,6 +99,18 @@ async fn deadlines_follow_the_time_of_the_cluster() {
     assert!(["59", "60"].contains(&complete.output.get()), "{} s are left", complete.output.get());
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn the_replies_to_messages_that_arrive_together_share_frames() {
+    let (_fixture, mut session) = fixture().await;
+    let fields = r#""type":"message","messageType":"add","payload":4,"replyBefore":99999999999999"#;
+    let messages = Vec::from_iter((0..48).map(|id| format!(r#"{{{fields},"messageId":"{id}"}}"#)));
+    session.send(&messages.join("\n")).await;
+    for _ in &messages {
+        assert!(matches!(session.next().await, Some(ComponentMessage::Reply(_))));
+    }
+    assert!(session.frame_count <= 8, "{} frames", session.frame_count);
+}
+
 #[tokio::test]
 async fn results_and_replies_reach_the_node() {
     let (_fixture, mut session) = fixture().await;

@@ -21,6 +21,8 @@ pub struct FakeNode {
 
 pub struct FakeSession {
     pub hello: Hello,
+    /// How many frames with messages have been read.
+    pub frame_count: usize,
     socket: WebSocketStream<TcpStream>,
     lines: VecDeque<String>,
 }
@@ -49,7 +51,7 @@ impl FakeNode {
             held: Vec::new(),
             ttl: None,
         };
-        let mut session = FakeSession { hello: empty, socket, lines: VecDeque::new() };
+        let mut session = FakeSession { hello: empty, frame_count: 0, socket, lines: VecDeque::new() };
         match session.next().await {
             Some(ComponentMessage::Hello(hello)) => session.hello = hello,
             other => panic!("expected a hello, not {other:?}"),
@@ -89,7 +91,10 @@ impl FakeSession {
                 None => {}
             }
             match with_timeout("a message", self.socket.next()).await? {
-                Ok(Message::Text(text)) => self.lines.extend(frame_lines(&text).map(str::to_owned)),
+                Ok(Message::Text(text)) => {
+                    self.frame_count += 1;
+                    self.lines.extend(frame_lines(&text).map(str::to_owned));
+                }
                 Ok(Message::Close(_)) | Err(_) => return None,
                 Ok(_) => {}
             }
