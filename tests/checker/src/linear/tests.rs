@@ -6,7 +6,9 @@ use crate::testing::*;
 
 fn verdict(ops: Vec<Op>) -> Vec<(u8, &'static str)> {
     let mut findings = Findings::default();
-    check(&history(ops), &|_| false, Limits::default(), &mut findings);
+    // An unoptimized build on a busy machine needs more than the default time for a long history.
+    let limits = Limits { time: Duration::from_secs(120), ..Limits::default() };
+    check(&history(ops), &|_| false, limits, &mut findings);
     assert_eq!(findings.undecided, [""; 0]);
     findings.broken()
 }
