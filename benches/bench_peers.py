@@ -83,7 +83,7 @@ class Bench:
         for measure in group.measures:
             try:
                 command = [self.orc, *measure.ours(seconds)]
-                document = processes.run("orc-bench", command, seconds + OURS_PATIENCE_S)
+                document = processes.run("orc-bench", command, measure.seconds(seconds) + OURS_PATIENCE_S)
             except Failed as reason:
                 self.fail(f"orc: {measure.title}: {reason}")
                 continue
@@ -99,7 +99,7 @@ class Bench:
             started = peer.start()
             beside = {"startMs": started, "formedMs": started, "idleMiB": peer.memory()}
             for measure in against.only or group.measures:
-                self.take(side, measure, peer.measure(measure, self.arguments.seconds))
+                self.take(side, measure, peer.measure(measure, measure.seconds(self.arguments.seconds)))
             if group.memory:
                 self.report.add(side, group.memory, {**beside, "loadedMiB": peer.memory()})
         except Failed as reason:
@@ -149,7 +149,7 @@ def say(text):
 
 def parse_arguments():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--only", type=some_of(plan.WORKS), default=plan.WORKS, help="workloads, such as w1,w3")
+    parser.add_argument("--only", type=some_of(plan.WORKS), default=plan.WORKS, help="workloads, such as w1,w3 or writes")
     titles = "a regular expression for the titles of loads, such as 'w1 3 nodes, 256|watch|200/s'"
     parser.add_argument("--match", type=re.compile, default="", help=titles)
     parser.add_argument("--partitions", type=int, choices=(4, 24), help="measure Restate with only this setting")

@@ -6,6 +6,8 @@ from dataclasses import dataclass
 
 from .servers import CRASH_AFTER_S, CRASH_BEFORE_S, WARM_S, BullMq, Etcd, Nats, Restate
 
+COUNTED_RATE_MIN = 500  # operations per second, below which a counted load fails
+
 
 @dataclass(frozen=True)
 class Figure:
@@ -30,10 +32,16 @@ class Measure:
     figures: tuple
     op: str = ""
     rate: int = 0
+    count: int = 0  # the number of operations, if the load has no duration
+
+    def seconds(self, usual: int) -> int:
+        """Returns how long the load may take."""
+        return self.count // COUNTED_RATE_MIN or usual
 
     @property
     def title(self):
         load = f"{self.rate}/s" if self.rate else f"{self.in_flight} in flight"
+        load += f", {self.count:,} times" if self.count else ""
         return f"{self.work} {self.op} {self.nodes} nodes, {load}".replace("  ", " ").replace(" 1 nodes", " 1 node")
 
     def ours(self, seconds):
@@ -42,6 +50,8 @@ class Measure:
         That command starts its own cluster, and two worker processes if the workload needs them.
         """
         load = ["--rate", self.rate] if self.rate else ["--in-flight", self.in_flight]
+        if self.count:
+            return ["bench", "w3", "--nodes", self.nodes, *load, "--writes", self.count, "-o", "json"]
         op = ["--op", self.op] if self.op else []
         if self.work == "w5":
             seconds, op = CRASH_BEFORE_S + CRASH_AFTER_S, ["--kill-at", f"{CRASH_BEFORE_S}s"]
@@ -89,13 +99,14 @@ def loop(work, nodes, in_flight, bars=None, latency_bars=None, op=""):
     return Measure(work, nodes, in_flight, (Figure(name, "rate", bars or {}), *latency), op)
 
 
-def memory(work, nodes):
+def memory(work, nodes, bars=None):
     """Defines figures for node memory, the time until work is accepted, and the time until all nodes join.
 
     Only orc accepts work before all nodes have joined. For a peer, the two times are equal.
     """
     fields = {"start ms": "startMs", "formed ms": "formedMs", "idle MiB": "idleMiB", "loaded MiB": "loadedMiB"}
-    return Measure(work, nodes, 0, tuple(Figure(f"{work} {name}", field) for name, field in fields.items()))
+    figures = (Figure(f"{work} {name}", field, (bars or {}).get(field, {})) for name, field in fields.items())
+    return Measure(work, nodes, 0, tuple(figures))
 
 
 def restate(nodes, partitions):
@@ -115,7 +126,7 @@ FUNCTIONS = (
     loop("functions", 3, 256, {"restate": 5}),
 )
 W2 = (
-    Measure("w2", 3, 64, (Figure("w2", "rate", {"bullmq": 1.6}),)),
+    Measure("w2", 3, 64, (Figure("w2", "rate", {"bullmq": 1.7}),)),
     Measure("w2", 3, 0, (Figure("w2 paced p50 ms", "p50Ms"), Figure("w2 paced p99 ms", "p99Ms")), rate=200),
 )
 PUT_64 = loop("w3", 3, 64, {"etcd": 3}, op="put")
@@ -124,7 +135,9 @@ W3 = (
     loop("w3", 3, 1, op="put"), PUT_64, loop("w3", 3, 256, {"etcd": 2.7}, op="put"),
     loop("w3", 3, 64, {"etcd": 2}, op="get"), WATCH,
 )  # fmt: skip
-W4 = (loop("w4", 3, 1), loop("w4", 3, 64))
+W4 = (loop("w4", 3, 1), loop("w4", 3, 64, {"nats": 0.8}))
+# Both systems store every write for a while, so their memory is compared after the same number.
+WRITES = Measure("writes", 3, 256, (Figure("writes"),), "put", count=1_000_000)
 W5 = Measure("w5", 3, 64, (Figure("w5 no write ms", "noWriteMs"), Figure("w5 back to 80 % ms", "backTo80Ms")))
 
 GROUPS = (
@@ -136,6 +149,11 @@ GROUPS = (
         W3,
         (Against("etcd", Etcd), Against("nats", lambda processes, tools: Nats(processes, tools, 3), (PUT_64, WATCH))),
         memory("w3", 3),
+    ),
+    Group(
+        (WRITES,),
+        (Against("etcd", Etcd),),
+        memory("writes", 3, {"idleMiB": {"etcd": 0.71}, "loadedMiB": {"etcd": 1}}),
     ),
     Group(W4, (Against("nats", lambda processes, tools: Nats(processes, tools, 1)),)),
     Group((W5,), (Against("etcd", Etcd),)),

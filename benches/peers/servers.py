@@ -205,6 +205,8 @@ class Nats(Peer):
 
 
 def closed_loop(measure, seconds):
+    if measure.count:
+        return ["--clients", measure.in_flight, "--seconds", seconds, "--warm", 0, "--count", measure.count]
     return ["--clients", measure.in_flight, "--seconds", seconds, "--warm", WARM_S]
 
 

@@ -69,6 +69,9 @@ pub struct BenchArgs {
     /// w3: operation on the keys [default: put]
     #[arg(long, value_enum)]
     op: Option<StateOp>,
+    /// w3: makes N writes without a warm-up, instead of running for --seconds
+    #[arg(long, value_name = "N", conflicts_with_all = ["rate", "op"], value_parser = clap::value_parser!(u64).range(1..=100_000_000))]
+    writes: Option<u64>,
     /// w5: time at which the leader is killed [default: 5s]
     #[arg(long, value_name = "DURATION", value_parser = values::duration)]
     kill_at: Option<Duration>,
@@ -196,7 +199,7 @@ fn options(args: BenchArgs, addresses: Vec<String>, progress: bool) -> Result<Op
 /// Builds the selected workload from its flags. Flags that belong to other workloads are rejected.
 fn work(args: &BenchArgs) -> Result<Workload, String> {
     use WorkloadName::{Fairness, W1, W2, W3, W5};
-    let flags: [(&str, bool, &[WorkloadName]); 9] = [
+    let flags: [(&str, bool, &[WorkloadName]); 10] = [
         ("--burst", args.burst.is_some(), &[Fairness]),
         ("--without-keys", args.without_keys, &[Fairness]),
         ("--workers", args.workers.is_some(), &[W1, W2, WorkloadName::Workers]),
@@ -205,6 +208,7 @@ fn work(args: &BenchArgs) -> Result<Workload, String> {
         ("--tasks", args.tasks.is_some(), &[W2]),
         ("--runs", args.runs.is_some(), &[WorkloadName::Waiting]),
         ("--op", args.op.is_some(), &[W3]),
+        ("--writes", args.writes.is_some(), &[W3]),
         ("--kill-at", args.kill_at.is_some(), &[W5]),
     ];
     if let Some((flag, _, of)) = flags.iter().find(|(_, given, of)| *given && !of.contains(&args.work)) {
@@ -217,6 +221,7 @@ fn work(args: &BenchArgs) -> Result<Workload, String> {
             return Err("with --rate the workers are inside the bench: no --workers, no --slots".to_owned());
         }
         WorkloadName::W2 => Workload::Tasks { count: args.tasks },
+        WorkloadName::W3 if let Some(count) = args.writes => Workload::Writes { count },
         WorkloadName::W3 => Workload::State(args.op.unwrap_or(StateOp::Put)),
         WorkloadName::Workers => Workload::Fleet,
         WorkloadName::Functions => Workload::Functions,
@@ -301,6 +306,7 @@ mod tests {
         assert_eq!(work("w1 --steps 5"), Ok(Workload::Runs { steps: 5 }));
         assert_eq!(work("w2 --tasks 20000"), Ok(Workload::Tasks { count: Some(20_000) }));
         assert_eq!(work("w3"), Ok(Workload::State(StateOp::Put)));
+        assert_eq!(work("w3 --writes 9"), Ok(Workload::Writes { count: 9 }));
         assert_eq!(work("w5"), Ok(Workload::Crash { kill_at: Duration::from_secs(5) }));
         assert_eq!(parse("w3 --op watch", &[]).map(|options| options.rate), Ok(Some(WATCH_RATE)));
     }
@@ -315,6 +321,7 @@ mod tests {
             ("w3 --workers 1", &[], "--workers is for w1 and w2"),
             ("w2 --rate 200 --slots 1", &[], "no --slots"),
             ("w2 --rate 200 --tasks 5", &[], "cannot be used with"),
+            ("w3 --op get --writes 5", &[], "cannot be used with"),
             ("w1 --workers 65", &[], "0..=64"),
             ("w1 --retry", &[], "--rate"),
             ("w5 --rate 5", &[], "closed loop"),

@@ -113,6 +113,7 @@ impl Environment {
             (Workload::Tasks { .. }, Some(_))
             | (
                 Workload::State(_)
+                | Workload::Writes { .. }
                 | Workload::Functions
                 | Workload::Fleet
                 | Workload::Messages

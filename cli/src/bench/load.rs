@@ -56,12 +56,21 @@ where
     F: Fn(usize, u64) -> W + Clone + Send + 'static,
     W: Future<Output = Result<(), Error>> + Send,
 {
+    counted_loop(in_flight, u64::MAX, recorder, operation).await;
+}
+
+/// Like [`closed_loop`], but also ends after `count` operations.
+pub(super) async fn counted_loop<F, W>(in_flight: usize, count: u64, recorder: &Arc<Recorder>, operation: F)
+where
+    F: Fn(usize, u64) -> W + Clone + Send + 'static,
+    W: Future<Output = Result<(), Error>> + Send,
+{
     let mut callers = JoinSet::new();
     for index in 0..in_flight {
         let (operation, recorder) = (operation.clone(), recorder.clone());
         callers.spawn(async move {
             let mut start = Instant::now();
-            for number in (index as u64..).step_by(in_flight) {
+            for number in (index as u64..count).step_by(in_flight) {
                 if start >= recorder.until() {
                     return;
                 }
@@ -154,6 +163,18 @@ mod tests {
         seen.sort_unstable();
         seen.dedup();
         assert_eq!(seen.len(), count);
+    }
+
+    #[tokio::test]
+    async fn a_counted_loop_makes_exactly_its_operations() {
+        let (now, made) = (Instant::now(), Arc::new(AtomicU64::new(0)));
+        let count = made.clone();
+        counted_loop(3, 10, &Recorder::new(now, now + FOREVER), move |_, _| {
+            count.fetch_add(1, Ordering::Relaxed);
+            async { Ok(()) }
+        })
+        .await;
+        assert_eq!(made.load(Ordering::Relaxed), 10);
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

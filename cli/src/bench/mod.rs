@@ -84,6 +84,10 @@ pub enum Workload {
         count: Option<u64>,
     },
     State(StateOp),
+    /// A fixed number of writes of state keys.
+    Writes {
+        count: u64,
+    },
     /// Writing state keys while many runs wait.
     Waiting {
         runs: usize,
@@ -121,7 +125,7 @@ impl Workload {
             Workload::Runs { .. } => "w1",
             Workload::Functions => "functions",
             Workload::Tasks { .. } => "w2",
-            Workload::State(_) => "w3",
+            Workload::State(_) | Workload::Writes { .. } => "w3",
             Workload::Waiting { .. } => "waiting",
             Workload::Messages => "w4",
             Workload::Crash { .. } => "w5",
@@ -133,7 +137,7 @@ impl Workload {
     /// The operation on state keys, if the workload has one.
     fn state_op(self) -> Option<&'static str> {
         match self {
-            Workload::State(StateOp::Put) | Workload::Waiting { .. } => Some("put"),
+            Workload::State(StateOp::Put) | Workload::Writes { .. } | Workload::Waiting { .. } => Some("put"),
             Workload::State(StateOp::Get) => Some("get"),
             Workload::State(StateOp::Watch) => Some("watch"),
             Workload::Runs { .. }
@@ -259,8 +263,9 @@ async fn one_round(environment: &mut Environment, options: &Options) -> Result<R
         (Workload::Tasks { count }, None) => tasks::measure(environment, options, count).await,
         (Workload::Tasks { .. }, Some(rate)) => task_latency::measure(environment, options, rate).await,
         (Workload::State(StateOp::Put) | Workload::Waiting { .. }, _) => {
-            state::measure_put(environment, options).await
+            state::measure_put(environment, options, None).await
         }
+        (Workload::Writes { count }, _) => state::measure_put(environment, options, Some(count)).await,
         (Workload::State(StateOp::Get), _) => state::measure_get(environment, options).await,
         (Workload::State(StateOp::Watch), rate) => {
             state::measure_watch(environment, options, rate.unwrap_or(WATCH_RATE)).await

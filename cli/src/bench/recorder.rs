@@ -97,6 +97,7 @@ impl Recorder {
         }
         let at = |quantile: f64| samples.latencies.value_at_quantile(quantile) as f64 / 1e3;
         Ok(RoundResult {
+            seconds: length.as_secs_f64(),
             rate: count as f64 / length.as_secs_f64(),
             p50_ms: at(0.5),
             p90_ms: at(0.9),

@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::{Options, cluster::StartupTimes, fleet::FleetReport, waiting::Waiting};
+use super::{Options, Workload, cluster::StartupTimes, fleet::FleetReport, waiting::Waiting};
 
 /// The results of one round.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RoundResult {
+    /// The time over which the rate is calculated.
+    pub seconds: f64,
     /// Operations per second.
     pub rate: f64,
     /// Median latency in milliseconds.
@@ -185,7 +187,10 @@ pub(super) fn report(options: &Options, rounds: &[RoundResult], cluster: Option<
     Report {
         work: options.work.name(),
         in_flight: options.in_flight,
-        seconds: options.length.as_secs_f64(),
+        seconds: match options.work {
+            Workload::Writes { .. } | Workload::Tasks { count: Some(_) } => median_of(|round| round.seconds),
+            _ => options.length.as_secs_f64(),
+        },
         rate: median_of(|round| round.rate),
         p50_ms: median_of(|round| round.p50_ms),
         p90_ms: median_of(|round| round.p90_ms),
@@ -261,6 +266,7 @@ mod tests {
     #[test]
     fn lost_writes_are_summed_and_a_missing_recovery_has_no_median() {
         let round = |no_write_ms: f64, back_to_80_ms, lost| RoundResult {
+            seconds: 1.0,
             rate: 1.0,
             p50_ms: 1.0,
             p90_ms: 1.0,

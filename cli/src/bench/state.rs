@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use super::{
     BenchError, Options,
     environment::Environment,
-    load::{load, open_loop},
+    load::{FOREVER, counted_loop, load, open_loop},
     recorder::Recorder,
     report::RoundResult,
 };
@@ -58,18 +58,26 @@ pub(super) fn number_of(value: &Raw) -> Option<u64> {
     value.get().get(1..=NUMBER_LENGTH)?.parse().ok()
 }
 
+/// Makes `count` writes. If `count` is `None`, writes are made for the duration `options.length`.
 pub(super) async fn measure_put(
     environment: &Environment,
     options: &Options,
+    count: Option<u64>,
 ) -> Result<RoundResult, BenchError> {
     let (clients, value) = (environment.clients(), value());
-    let recorder = Recorder::starting(options);
-    load(options, &recorder, move |index, number| {
+    let put = move |index: usize, number| {
         let set = clients[index % clients.len()].state().set(key(key_index(number)), &value);
         async move { set.await.map(|_| ()) }
-    })
-    .await;
-    recorder.measured()
+    };
+    let Some(count) = count else {
+        let recorder = Recorder::starting(options);
+        load(options, &recorder, put).await;
+        return recorder.measured();
+    };
+    let begun = Instant::now();
+    let recorder = Recorder::new(begun, begun + FOREVER);
+    counted_loop(options.in_flight, count, &recorder, put).await;
+    recorder.measured_over(begun.elapsed())
 }
 
 pub(super) async fn measure_get(

@@ -47,7 +47,7 @@ pub(super) async fn prepare(
     progress.stage("measuring the empty cluster");
     let mut rounds = Vec::new();
     for _ in 0..options.repeat {
-        rounds.push(state::measure_put(environment, options).await?);
+        rounds.push(state::measure_put(environment, options, None).await?);
     }
     let (empty, empty_mib, begun) = (report(options, &rounds, None), environment.memory(), Instant::now());
     progress.stage(&format!("starting {runs} runs"));

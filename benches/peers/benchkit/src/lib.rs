@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep, sleep_until, timeout},
@@ -40,6 +40,9 @@ pub struct Load {
     /// How long the load runs before it is measured, in seconds.
     #[arg(long, default_value_t = 2.0)]
     pub warm: f64,
+    /// Ends the load earlier, after this many operations.
+    #[arg(long, default_value_t = u64::MAX)]
+    pub count: u64,
 }
 
 /// Runs a driver on one thread, to leave the other cores to the servers.
@@ -65,12 +68,15 @@ where
     let end = begin + Duration::from_secs_f64(load.seconds);
     let mut callers = JoinSet::new();
     for caller in 0..load.clients as usize {
-        let (operation, count) = (operation.clone(), count.clone());
+        let (operation, count, count_max) = (operation.clone(), count.clone(), load.count);
         callers.spawn(async move {
             let mut seen = Seen::default();
-            while Instant::now() < end {
+            while Instant::now() < end
+                && let number = count.fetch_add(1, Ordering::Relaxed)
+                && number < count_max
+            {
                 let started = Instant::now();
-                let result = operation(caller, count.fetch_add(1, Ordering::Relaxed)).await;
+                let result = operation(caller, number).await;
                 let done = Instant::now();
                 match result {
                     Ok(()) if done >= begin && done < end => seen.latencies.push(done - started),
@@ -91,7 +97,10 @@ where
     for _ in 0..callers.len() {
         all.fail(format!("no answer within {GRACE:?} after the end"));
     }
-    Figures::new(all, load.clients, load.seconds)
+    if load.count != u64::MAX {
+        ensure!(count.load(Ordering::Relaxed) >= load.count, "the time has ended before the last operation");
+    }
+    Figures::new(all, load.clients, load.seconds.min(begin.elapsed().as_secs_f64()))
 }
 
 /// Starts `rate` operations per second without waiting for their answers, and returns the number of failures.
