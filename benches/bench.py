@@ -13,6 +13,7 @@ import platform
 import re
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -23,7 +24,14 @@ WORKS = [
     "w3 --in-flight 1", "w3", "w3 --in-flight 256", "w3 --op get --in-flight 1", "w3 --op get", "w3 --op watch",
     "w4 --in-flight 1", "w4", "w5 --seconds 15",
 ]  # fmt: skip
-PATIENCE_S = 900
+SECTIONS = {
+    "machine code": [".text"],
+    "constants": [".rodata", ".data.rel.ro"],
+    "tables for unwinding": [".eh_frame", ".eh_frame_hdr", ".gcc_except_table"],
+    "relocations": [".rela.dyn", ".relr.dyn"],
+}
+# The microbenchmarks are compiled first.
+PATIENCE_S = 3600
 
 
 def main():
@@ -31,8 +39,9 @@ def main():
     parser.add_argument("--rounds", type=int, default=3, help="rounds per workload (default 3)")
     parser.add_argument("--seconds", type=int, default=5, help="seconds per round (default 5)")
     parser.add_argument("--skip-parts", action="store_true", help="skip the criterion microbenchmarks")
+    parser.add_argument("--binary", type=Path, required=True, help="the orc program to measure")
     arguments = parser.parse_args()
-    report = [*heading(arguments), *works(arguments)]
+    report = [*heading(arguments), *sizes(arguments.binary), *works(arguments)]
     if not arguments.skip_parts:
         report += parts()
     path = ROOT / "target" / "bench" / f"{datetime.datetime.now():%Y-%m-%dT%H%M}-{commit()}.md"
@@ -50,9 +59,17 @@ def heading(arguments):
     yield ""
 
 
+def sizes(program: Path) -> Iterator[str]:
+    """The packages contain these sections unchanged."""
+    sections = dict(re.findall(r"^(\.\S+) +(\d+)", read("size", "-A", program), re.MULTILINE))
+    yield "| part of the program | MB |"
+    yield "|---|---:|"
+    for part, names in SECTIONS.items():
+        yield f"| {part} | {sum(int(sections.get(name, 0)) for name in names) / 1e6:.1f} |"
+    yield ""
+
+
 def works(arguments):
-    run("cargo", "build", "--release", "-p", "orc-node", "--bin", "orc")
-    orc = Path(json.loads(read("cargo", "metadata", "--no-deps", "--format-version", "1"))["target_directory"])
     yield "| work | per second (min-max) | p50 ms | p90 ms | p99 ms | errors | idle MiB | loaded MiB | start ms |"
     yield "|---|---:|---:|---:|---:|---:|---:|---:|---:|"
     for work in WORKS:
@@ -60,7 +77,7 @@ def works(arguments):
         words = work.split()
         if "--seconds" not in words:
             words += ["--seconds", str(arguments.seconds)]
-        command = [orc / "release" / "orc", "bench", *words, "--repeat", str(arguments.rounds), "-o", "json"]
+        command = [arguments.binary, "bench", *words, "--repeat", str(arguments.rounds), "-o", "json"]
         figures = json.loads(read(*command))
         runs = figures["runs"]
         spread = f"{figures['rate']:,.0f} ({min(runs):,.0f}-{max(runs):,.0f})"
@@ -94,10 +111,6 @@ def commit():
 def processor():
     found = re.search(r"model name\s*:\s*(.+)", Path("/proc/cpuinfo").read_text()) if Path("/proc/cpuinfo").exists() else None
     return found[1] if found else platform.machine()
-
-
-def run(*command):
-    subprocess.run(command, cwd=ROOT, check=True, timeout=PATIENCE_S)
 
 
 def read(*command):

@@ -10,8 +10,8 @@ measured-program: $(if $(ORC_BIN),,setup-release)
 
 ## Measure
 
-bench: setup-release ## throughput and latency of every workload and of single components, as a dated report; ARGS="--rounds 1 --skip-parts"
-	@$(BENCH_PYTHON) benches/bench.py $(ARGS)
+bench: measured-program ## the program's size, and the speed of every workload and of single components, as a dated report; ARGS="--rounds 1 --skip-parts"
+	@$(BENCH_PYTHON) benches/bench.py --binary $(MEASURED) $(ARGS)
 
 bench-growth: measured-program ## the same with up to 100,000 live and 1,000,000 ended runs, about 5 minutes; ARGS="--ended 20000"
 	@$(BENCH_PYTHON) benches/bench_growth.py --binary $(MEASURED) $(ARGS)
