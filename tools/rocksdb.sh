@@ -17,6 +17,7 @@ cache=$(realpath -m "${ORC_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/orc-build}/roc
 
 flags=(-std=c++20 -fPIC -w -include cstdint -DNDEBUG -DLZ4=1 -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION -DOS_LINUX
   -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX -DROCKSDB_{SCHED_GETCPU,AUXV_GETAUXVAL,FALLOCATE,RANGESYNC}_PRESENT)
+flags+=(-ffunction-sections -fdata-sections) # The linker can then drop the features that orc does not use.
 case $(uname -m) in # hardware CRC32C
   x86_64) flags+=(-march=x86-64-v2) ;;
   aarch64) flags+=(-march=armv8-a+crc+crypto) ;;

@@ -35,7 +35,11 @@ build_static() {
   cc -O2 -fPIC -c deploy/packaging/static_lookup.c -o "$work/static_lookup.o"
   # The bindings of RocksDB ask for the shared libstdc++. This linker script answers with the static one.
   echo "INPUT($(c++ -print-file-name=libstdc++.a))" >"$work/libstdc++.so"
-  cargo rustc --profile "$profile" --locked -p orc-node --bin orc -- \
+  # Packed relocations save each process 5 MiB, but need glibc 2.36. The other packages must run with older ones too.
+  local packed=()
+  ! getconf GNU_LIBC_VERSION | sed '1i glibc 2.36' | sort --version-sort --check=quiet ||
+    packed=(-C 'link-arg=-Wl,-z,pack-relative-relocs')
+  cargo rustc --profile "$profile" --locked -p orc-node --bin orc -- "${packed[@]}" \
     -C target-feature=+crt-static -L "native=$work" -C "link-arg=$work/static_lookup.o"
   strip --strip-debug "$release" -o "$work/orc-static"
   ! readelf --dynamic "$work/orc-static" | grep NEEDED || fail "the program for the tarball needs shared libraries"
