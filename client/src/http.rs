@@ -33,6 +33,7 @@ const KEYLESS_ROUTES: [&str; 4] =
     [paths::ACCESS_SIGN_IN_TOKENS, paths::ACCESS_TOKENS, paths::ACCESS_INVITES, paths::CLUSTER_TRANSFER];
 
 pub(crate) type BoxedCall<T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send>>;
+type Sending<'a> = Pin<Box<dyn Future<Output = Result<Option<Bytes>, Error>> + Send + Sync + 'a>>;
 
 /// A request with its timeout and retry settings.
 #[derive(Clone)]
@@ -282,8 +283,13 @@ impl Client {
         result.map(Option::unwrap_or_default)
     }
 
-    /// Returns `None` only if an optional call was dropped.
-    pub(crate) async fn try_send(&self, call: &Call) -> Result<Option<Bytes>, Error> {
+    /// Returns `None` only if an optional call was dropped. Without the box, each calling crate would compile the retries
+    /// again, and each future that makes a call would have room for them.
+    pub(crate) fn try_send<'a>(&'a self, call: &'a Call) -> Sending<'a> {
+        Box::pin(self.send_with_retries(call))
+    }
+
+    async fn send_with_retries(&self, call: &Call) -> Result<Option<Bytes>, Error> {
         let timeout = self.timeout() + call.server_wait;
         let deadline = Instant::now() + timeout;
         let (mut position, mut attempts, mut executed) = (self.preferred(), 0, Some(false));

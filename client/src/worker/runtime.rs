@@ -6,6 +6,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -133,7 +134,12 @@ impl Runtime {
         self.connected.subscribe()
     }
 
-    pub(super) async fn run(mut self, mut shutdown: Shutdown<'_>) -> Result<(), WorkerError> {
+    /// Without the box, each calling crate would compile the loop again, with that crate's settings.
+    pub(super) fn run(self, shutdown: Shutdown<'_>) -> BoxFuture<'_, Result<(), WorkerError>> {
+        Box::pin(self.keep_connected(shutdown))
+    }
+
+    async fn keep_connected(mut self, mut shutdown: Shutdown<'_>) -> Result<(), WorkerError> {
         let nodes = u32::try_from(self.worker.client.nodes().len()).unwrap_or(u32::MAX);
         let (mut position, mut failures) = (self.worker.client.preferred(), 0_u32);
         let (mut outage, mut is_moving) = (Outage::begin(), false);

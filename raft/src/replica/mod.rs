@@ -22,7 +22,7 @@ mod survey;
 pub(crate) mod tests;
 mod tls_policy;
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use orc_domain::{NodeId, Outcome, Proposal, Timestamp, Unavailable};
@@ -110,8 +110,11 @@ pub enum NotReady {
 
 impl Replica {
     /// Starts a node from its existing data. If the data folder is empty, [`Mode`] decides what happens.
-    pub async fn start(options: ReplicaOptions) -> Result<Replica, StartFailure> {
-        start::start(options).await
+    pub fn start(
+        options: ReplicaOptions,
+    ) -> Pin<Box<dyn Future<Output = Result<Replica, StartFailure>> + Send>> {
+        // Without the box, rustc would compile all of openraft in each calling crate, with that crate's settings.
+        Box::pin(start::start(options))
     }
 
     pub fn node(&self) -> NodeId {
