@@ -145,15 +145,15 @@ fn write_without_event(state: &mut State, command: &Command, by: Option<&Author>
 fn replay(state: &State, idempotency: Idempotency) -> Option<Outcome> {
     let known = state.answers.get(&idempotency.key)?;
     if known.idempotency.request == idempotency.request {
-        return Some(Outcome { rev: known.rev, replayed: true, result: Ok(known.answer.clone()) });
+        return Some(Outcome { rev: known.rev, replayed: true, result: Ok(known.answer) });
     }
     Some(Outcome { rev: state.meta.rev, replayed: false, result: Err(Rejection::IdempotencyKeyReused) })
 }
 
 fn store_answer(state: &mut State, idempotency: Idempotency, answer: Answer) {
     let record = AnswerRecord { idempotency, rev: state.meta.rev, at: state.meta.now, answer };
-    state.journal.answers.push(record.clone());
-    state.answers.insert(record);
+    state.answers.insert(&record);
+    state.journal.answers.push(record);
 }
 
 struct Transition<'a> {

@@ -202,13 +202,13 @@ impl State {
     /// timestamp of `record`.
     pub fn restore_answer(&mut self, record: AnswerRecord) {
         self.answers.expire(record.at);
-        self.answers.insert(record);
+        self.answers.insert(&record);
     }
 
     /// The outcome of an earlier, identical call, if its answer is still stored.
     pub fn earlier_outcome(&self, idempotency: &Idempotency) -> Option<Outcome> {
         let known = self.answers.get(&idempotency.key).filter(|known| known.idempotency == *idempotency)?;
-        Some(Outcome { rev: known.rev, replayed: true, result: Ok(known.answer.clone()) })
+        Some(Outcome { rev: known.rev, replayed: true, result: Ok(known.answer) })
     }
 
     /// Rebuilds the indexes; must be called after all rows were restored.
