@@ -35,6 +35,7 @@ pub struct Head {
     pub events_first: u64,
 }
 
+type RowBytes = Result<Option<Vec<u8>>, rocksdb::Error>;
 type RowVisitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), ReadError> + 'a;
 
 impl StateDisk {
@@ -105,9 +106,8 @@ impl StateDisk {
 
     /// Not generic, so that it is compiled once for all tables.
     fn visit_rows(&self, prefix: u8, with: &mut RowVisitor<'_>) -> Result<(), ReadError> {
-        let mut options = ReadOptions::default();
+        let mut options = uncached();
         options.set_iterate_range(vec![prefix]..vec![prefix + 1]);
-        options.fill_cache(false);
         for item in self.db.iterator_opt(IteratorMode::Start, options) {
             let (key, value) = item?;
             with(&key, &value)?;
@@ -118,7 +118,7 @@ impl StateDisk {
     /// Finds the first row that starts at or after `seq`, and returns the sequence number of its first event.
     pub fn events_first(&self, seq: u64) -> Result<Option<u64>, ReadError> {
         let start = keys::events_key(seq);
-        let mut found = self.db.iterator(IteratorMode::From(&start, Direction::Forward));
+        let mut found = self.db.iterator_opt(IteratorMode::From(&start, Direction::Forward), uncached());
         Ok(found.next().transpose()?.and_then(|(key, _)| keys::events_seq(&key)))
     }
 
@@ -132,7 +132,7 @@ impl StateDisk {
     /// may be too low.
     pub fn events_younger(&self, first: u64, oldest: Timestamp) -> Result<u64, ReadError> {
         let start = keys::events_key(first);
-        let mut options = ReadOptions::default();
+        let mut options = uncached();
         options.set_iterate_range(start.to_vec()..vec![keys::EVENTS + 1]);
         let mut reached = first;
         for item in self.db.iterator_opt(IteratorMode::Start, options).take(EVENT_ROWS_MAX) {
@@ -154,18 +154,20 @@ impl StateDisk {
     }
 
     /// Yields the encoded row of each key from the archive. Reading several at a time is faster.
-    pub fn archived_bytes<K: RowKey>(
-        &self,
-        rows: Rows,
-        wanted: &[&K],
-    ) -> impl Iterator<Item = Result<Option<Vec<u8>>, rocksdb::Error>> {
-        let mut options = ReadOptions::default();
-        // Archived rows must never be deleted by range, because this read would still find them.
-        #[expect(deprecated, reason = "a deleted range of events otherwise disables the memtable's filter")]
-        options.set_ignore_range_deletions(true);
+    pub fn archived_bytes<K: RowKey>(&self, rows: Rows, wanted: &[&K]) -> impl Iterator<Item = RowBytes> {
+        let options = for_archive(ReadOptions::default());
         wanted.chunks(READ_ROWS_MAX).flat_map(move |part| {
             self.db.multi_get_opt(part.iter().map(|key| keys::row_key(rows.archive, *key)), &options)
         })
+    }
+
+    /// Like [`StateDisk::archived_bytes`], for rows that are about to be replaced or deleted. Each has its full key
+    /// and a number of the caller. Their blocks are not cached, so the keys should be sorted.
+    pub fn outgoing_bytes(&self, wanted: &[(Vec<u8>, usize)]) -> impl Iterator<Item = RowBytes> {
+        let options = for_archive(uncached());
+        wanted
+            .chunks(READ_ROWS_MAX)
+            .flat_map(move |part| self.db.multi_get_opt(part.iter().map(|(key, _)| key), &options))
     }
 
     /// Returns at most `count` archived rows of a span, in descending key order.
@@ -194,6 +196,20 @@ impl StateDisk {
     pub(super) fn stored<T: Stored>(&self, key: &[u8]) -> Result<Option<T>, ReadError> {
         Ok(self.db.get_pinned(key)?.map(|bytes| codec::decode(&bytes)).transpose()?)
     }
+}
+
+/// The options for rows that are read only once. Their blocks would fill the cache, and displace those of callers.
+fn uncached() -> ReadOptions {
+    let mut options = ReadOptions::default();
+    options.fill_cache(false);
+    options
+}
+
+/// Archived rows must never be deleted by range, because a read with these options would still find them.
+fn for_archive(mut options: ReadOptions) -> ReadOptions {
+    #[expect(deprecated, reason = "a deleted range of events otherwise disables the memtable's filter")]
+    options.set_ignore_range_deletions(true);
+    options
 }
 
 pub(super) fn key_of<K: RowKey>(key: &[u8], what: codec::Kind) -> Result<K, Corrupt> {

@@ -365,15 +365,17 @@ impl Encoder {
             Change::Put(..) | Change::Delete(_) => None,
         });
         let affected: Vec<&K> = affected.collect();
-        for (&key, before) in affected.iter().zip(disk.archived_bytes(rows, &affected)) {
+        let mut wanted: Vec<_> =
+            affected.iter().map(|key| keys::row_key(rows.archive, *key)).zip(0..).collect();
+        wanted.sort_unstable();
+        for ((full_key, place), before) in wanted.iter().zip(disk.outgoing_bytes(&wanted)) {
             let Some(before) = before? else { continue };
-            self.set_key(rows.archive, key);
-            self.uncount(row_hash(&self.key, &before));
+            self.uncount(row_hash(full_key, &before));
             self.deleted_bytes += before.len() as u64;
             if let Some(index) = rows.index
                 && let Some(entries) = codec::decode::<V>(&before)?.entries()
             {
-                entries.delete(batch, &mut self.counts, index, key);
+                entries.delete(batch, &mut self.counts, index, affected[*place]);
             }
         }
         Ok(())

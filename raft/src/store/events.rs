@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The approximate size limit of the events in memory.
-const RING_BYTES_MAX: usize = 16 << 20;
+const RING_BYTES_MAX: usize = 8 << 20;
 /// The maximum number of events that are copied while holding the lock.
 const COPY_MAX: usize = 1_024;
 /// The maximum number of events that are examined for one page.
