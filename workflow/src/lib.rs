@@ -4,7 +4,9 @@
 mod cache;
 pub mod calendar;
 pub mod definition;
+pub mod diff;
 pub mod expression;
+pub mod form_data;
 pub mod job_order;
 pub mod json;
 pub mod surrogates;

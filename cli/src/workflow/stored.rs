@@ -9,7 +9,6 @@ use orc_client::{
 use orc_domain::ClusterConfig;
 use serde::Serialize;
 use serde_json::Value;
-use similar::TextDiff;
 
 use super::{WorkflowCommand, check_rules, check_storable, compile_or_print_errors, files, print_errors};
 use crate::{
@@ -239,9 +238,8 @@ impl Comparison {
         let (name, created) = (compiled.workflow.clone(), before != after);
         let version = if created { at + 1 } else { at };
         let (before, after) = (with_newline(before), with_newline(after));
-        let diff = TextDiff::from_lines(&before, &after);
         let titles = (format!("{name}@{at}"), format!("{name}@{version}"));
-        let diff = diff.unified_diff().header(&titles.0, &titles.1).to_string();
+        let diff = orc_workflow::diff::unified(&before, &after, (&titles.0, &titles.1));
         Comparison { name, version, created, diff }
     }
 

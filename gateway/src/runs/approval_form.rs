@@ -1,38 +1,20 @@
 //! Checks the data submitted with an approval against the approval's form, which is a JSON schema.
 
-use jsonschema::PatternOptions;
-use orc_api::{ProblemError, Raw, codes};
+use orc_api::{Raw, codes};
 use orc_domain::Json;
-use orc_internal::json_text;
+use orc_workflow::form_data::FormSchema;
 use serde_json::Value;
 
 use crate::http::problem::Refusal;
-
-/// The maximum number of validation errors in one answer.
-const ERRORS_MAX: usize = 20;
 
 /// Validates an approver's data against the JSON schema in the approval's `form`, if there is one. If the
 /// schema itself is invalid, any data is accepted, since the approver cannot fix the schema.
 pub fn check(request: &Json, data: Option<&Raw>) -> Result<(), Refusal> {
     let request: Value = orc_internal::json_text::parse_stored(request.as_str()).unwrap_or_default();
-    let Some(form) = request.get("form") else { return Ok(()) };
-    // Users write these schemas, so use a linear-time regex engine. A backtracking engine could hang on a
-    // badly written pattern.
-    let options = jsonschema::options().with_pattern_options(PatternOptions::regex());
-    let options = options.with_content_media_type("application/json", json_text::is_json);
-    let Ok(validator) = options.build(form) else { return Ok(()) };
+    let Some(schema) = request.get("form").and_then(FormSchema::new) else { return Ok(()) };
     let data = data.map_or(Ok(Value::Null), |data| serde_json::from_str(data.get()));
     let data = data.map_err(|error| Refusal::bad_request(error.to_string()))?;
-    let violations: Vec<ProblemError> = validator
-        .iter_errors(&data)
-        .take(ERRORS_MAX)
-        .map(|violation| ProblemError {
-            pointer: format!("/data{}", violation.instance_path()),
-            line: None,
-            column: None,
-            detail: violation.to_string(),
-        })
-        .collect();
+    let violations = schema.violations(&data);
     if violations.is_empty() {
         return Ok(());
     }

@@ -21,7 +21,6 @@ use orc_domain::{
 use orc_raft::store::Keys;
 use serde::Serialize;
 use serde_json::value::RawValue;
-use similar::TextDiff;
 use tokio::{runtime::Handle, sync::mpsc, time::timeout};
 use warp::{Reply as _, http::header};
 
@@ -146,8 +145,7 @@ pub async fn diff(gateway: Arc<Gateway>, call: Call) -> Answered {
         (gateway.stored_version(&key, from).await?, gateway.stored_version(&key, to).await?);
     let (before, after) = (lines(&before), lines(&after));
     let titles = (format!("{key}@{from}"), format!("{key}@{to}"));
-    let text = TextDiff::from_lines(&before, &after);
-    let diff = text.unified_diff().header(&titles.0, &titles.1).to_string();
+    let diff = orc_workflow::diff::unified(&before, &after, (&titles.0, &titles.1));
     Ok(Reply::json(&StateDiff { key: key.to_string(), from, to, same: before == after, diff }))
 }
 

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use orc_api::{DefinitionQuery, GraphQuery, WorkflowDiff, WorkflowsQuery, headers};
 use orc_domain::{Command, Definition, WorkflowVersion};
-use similar::TextDiff;
 use warp::http::{StatusCode, header};
 
 use crate::{
@@ -65,9 +64,8 @@ pub async fn diff(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.await_consistency(&call).await?;
     let before = yaml(&gateway.stored(&name, Some(from)).await?.definition);
     let after = yaml(&gateway.stored(&name, Some(to)).await?.definition);
-    let text = TextDiff::from_lines(&before, &after);
     let titles = (format!("{name}@{from}"), format!("{name}@{to}"));
-    let diff = text.unified_diff().header(&titles.0, &titles.1).to_string();
+    let diff = orc_workflow::diff::unified(&before, &after, (&titles.0, &titles.1));
     let same = before == after;
     Ok(Reply::json(&WorkflowDiff { name: name.to_string(), from, to, same, diff }))
 }
