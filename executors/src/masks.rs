@@ -2,6 +2,7 @@
 //! a workspace share them with the other such steps of their run on this worker. The node hides those that
 //! an output lists in the whole run.
 
+use std::borrow::Cow;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -114,7 +115,7 @@ impl Masks {
 
     /// Hides the masks in the complete lines of a program's output, but stores none.
     pub(crate) fn hide_in_lines(&self, bytes: &[u8], value_of: fn(&str) -> Option<&str>) {
-        let text = String::from_utf8_lossy(bytes);
+        let text = text_of(bytes);
         if !text.contains(COMMAND) {
             return;
         }
@@ -241,11 +242,23 @@ pub(crate) fn value_in(line: &str) -> Option<&str> {
     line.trim_start().strip_prefix(COMMAND).map(str::trim)
 }
 
+/// The offset behind the first [`COMMAND`] of a line.
+pub(crate) fn command_end(line: &str) -> Option<usize> {
+    // This test is several times faster than the search for the position.
+    line.contains(COMMAND).then(|| line.find(COMMAND)).flatten().map(|start| start + COMMAND.len())
+}
+
+/// Like `String::from_utf8_lossy`, but several times faster for valid text.
+pub(crate) fn text_of(output: &[u8]) -> Cow<'_, str> {
+    str::from_utf8(output).map_or_else(|_| String::from_utf8_lossy(output), Cow::Borrowed)
+}
+
 /// Like [`value_in`], but the command may also follow an output that lacked its line break. Quoted source code is no
 /// command.
 pub(crate) fn value_at_end(line: &str) -> Option<&str> {
+    let end = command_end(line)?;
     value_in(line).or_else(|| {
-        let (before, after) = line.split_once(COMMAND)?;
+        let (before, after) = (&line[..end - COMMAND.len()], &line[end..]);
         let is_plain = !after.trim().contains([' ', '"', '\'', '`', '$', '\\']);
         let is_quoted =
             ['"', '\'', '`'].into_iter().any(|quote| before.ends_with(quote) && after.contains(quote));

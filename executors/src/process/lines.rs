@@ -121,7 +121,7 @@ impl Lines {
     fn may_be_replaced(&mut self) -> bool {
         !self.is_parsed()
             && !self.line.is_empty()
-            && masks::value_at_end(&String::from_utf8_lossy(&self.line)).is_none()
+            && masks::value_at_end(&masks::text_of(&self.line)).is_none()
             && self.held_since.get_or_insert_with(Instant::now).elapsed() < PROGRESS_INTERVAL
     }
 
@@ -161,7 +161,7 @@ impl Lines {
 
     /// Adds the mask in the line, if there is one. Returns whether the line has nothing else.
     fn add_mask(&self) -> bool {
-        let line = String::from_utf8_lossy(&self.line);
+        let line = masks::text_of(&self.line);
         let value = self.mask_reader()(&line);
         let Some((masks, value)) = self.redaction.masks().zip(value) else { return false };
         let added = if self.is_cut { Err(NotMasked::Long) } else { masks.add(value) };
@@ -183,12 +183,12 @@ impl Lines {
         if self.add_mask() || (self.is_refused() && !self.is_parsed()) {
             return self.clear();
         }
-        let mut raw = String::from_utf8_lossy(&self.line);
+        let mut raw = masks::text_of(&self.line);
         // With `set -x`, a shell prints the command before the worker knows its value.
-        if let Some(at) =
-            raw.find(masks::COMMAND).filter(|_| self.redaction.masks().is_some() && !self.is_parsed())
+        if let Some(end) =
+            masks::command_end(&raw).filter(|_| self.redaction.masks().is_some() && !self.is_parsed())
         {
-            raw.to_mut().replace_range(at + masks::COMMAND.len().., "***");
+            raw.to_mut().replace_range(end.., "***");
             (self.tail, self.is_cut) = (None, false);
         }
         // Redaction shortens a cut line, which can bring the end of the margin into the log.
