@@ -1,6 +1,8 @@
 //! The query parameters of the API, with one struct per kind of request. Unknown parameters are rejected,
 //! because a misspelt filter would otherwise match everything.
 
+use std::borrow::Cow;
+
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -16,13 +18,20 @@ pub fn write_query<Q: Serialize>(query: &Q) -> String {
 /// # Errors
 /// Returns a message that names the unknown or invalid parameter.
 pub fn parse_query<Q: DeserializeOwned>(text: &str) -> Result<Q, String> {
+    serde_urlencoded::from_str(&merged(text)?).map_err(|error| error.to_string())
+}
+
+/// Returns the query with each repeated filter as one parameter.
+fn merged(text: &str) -> Result<Cow<'_, str>, String> {
+    if !text.contains('&') {
+        return Ok(text.into());
+    }
     let mut pairs: Vec<(String, String)> =
         serde_urlencoded::from_str(text).map_err(|error| error.to_string())?;
     if !merge(&mut pairs) {
-        return serde_urlencoded::from_str(text).map_err(|error| error.to_string());
+        return Ok(text.into());
     }
-    let merged = serde_urlencoded::to_string(&pairs).expect("pairs of text can be written");
-    serde_urlencoded::from_str(&merged).map_err(|error| error.to_string())
+    Ok(serde_urlencoded::to_string(&pairs).expect("pairs of text can be written").into())
 }
 
 /// The filters that may be repeated in a query string. Each entry holds a filter's name and the separator

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::poll_immediate;
 use futures::stream::{SplitSink, SplitStream};
 use futures::{SinkExt, StreamExt};
 use parking_lot::Mutex;
@@ -349,10 +350,12 @@ impl OpenChannel {
         batch.retain(|call| !call.reply.is_closed());
         batch.reverse();
         while !batch.is_empty() {
-            timeout(WRITE_TIMEOUT, poll_fn(|context| self.sink.poll_ready_unpin(context)))
-                .await
-                .ok()?
-                .ok()?;
+            let mut ready = poll_fn(|context| self.sink.poll_ready_unpin(context));
+            // The buffer usually has room, which needs no timer.
+            match poll_immediate(&mut ready).await {
+                Some(result) => result.ok()?,
+                None => timeout(WRITE_TIMEOUT, ready).await.ok()?.ok()?,
+            }
             let QueuedCall { request, reply } = batch.pop()?;
             self.next_id += 1;
             self.shared

@@ -284,7 +284,7 @@ impl Send {
         let payload = self.payload.map_err(|error| Error::not_serializable("the payload", &error))?;
         let body = wire::SendMessage { kind: self.kind, payload: Some(payload), durable: false };
         let query = WaitQuery { timeout: Some(u64::try_from(self.timeout.as_millis()).unwrap_or(u64::MAX)) };
-        Ok(Call::post(self.path, &body)?.query(&query).server_wait(self.timeout).once())
+        Ok(Call::post_once(self.path, &body)?.query(&query).server_wait(self.timeout))
     }
 }
 

@@ -25,6 +25,8 @@ use crate::{Client, Error, socket};
 
 /// The maximum size of a body that is sent over a channel, in bytes. Larger bodies use a plain HTTP request.
 const CHANNEL_BODY_MAX: usize = 1 << 20;
+/// Most bodies fit, so their buffer never grows.
+const USUAL_BODY_BYTES: usize = 512;
 
 /// The routes on which a `POST` only reads.
 const READING_ROUTES: [&str; 2] = [paths::WAIT, paths::WORKFLOWS_VALIDATE];
@@ -73,6 +75,11 @@ impl Call {
         Self::new(Method::POST, path).json(body)
     }
 
+    /// A `POST` that no idempotency key protects. It is retried only if the failed attempt definitely had no effect.
+    pub(crate) fn post_once<B: Serialize>(path: impl Into<String>, body: &B) -> Result<Self, Error> {
+        Self::new(Method::POST, path).once().json(body)
+    }
+
     /// Creates a call whose body has one JSON document per line. The call has no idempotency key, so it is
     /// retried only if the failed attempt definitely had no effect.
     pub(crate) fn post_lines<L: Serialize>(path: impl Into<String>, lines: &[L]) -> Result<Self, Error> {
@@ -108,8 +115,9 @@ impl Call {
     }
 
     pub(crate) fn json<B: Serialize>(mut self, body: &B) -> Result<Self, Error> {
-        let bytes =
-            serde_json::to_vec(body).map_err(|error| Error::not_serializable("the request", &error))?;
+        let mut bytes = Vec::with_capacity(USUAL_BODY_BYTES);
+        serde_json::to_writer(&mut bytes, body)
+            .map_err(|error| Error::not_serializable("the request", &error))?;
         self.body = Some(bytes.into());
         Ok(self)
     }

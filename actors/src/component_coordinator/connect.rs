@@ -90,8 +90,8 @@ impl SessionLink {
     /// Delivers the component's reply to a message.
     pub fn reply(&self, message: MessageId, reply: Reply) -> Result<(), MessageError> {
         self.session.record_heartbeat();
-        let gone = MessageError::MessageUnknown { message: message.to_string() };
-        self.registry.upgrade().ok_or(gone)?.reply_here(message, Some(self.session.id), reply)
+        let gone = || MessageError::MessageUnknown { message: message.to_string() };
+        self.registry.upgrade().ok_or_else(gone)?.reply_here(message, Some(self.session.id), reply)
     }
 
     /// Stops assigning tasks to the component. The component receives [`Goodbye::Drained`] when its last

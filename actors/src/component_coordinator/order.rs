@@ -82,7 +82,10 @@ pub struct MessageId {
 
 impl fmt::Display for MessageId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "msg_{}-{}", self.id.simple(), self.node.0)
+        // A single piece saves `to_string` two reallocations.
+        let mut start = *b"msg_00000000000000000000000000000000-";
+        self.id.simple().encode_lower(&mut start[4..]);
+        write!(f, "{}{}", str::from_utf8(&start).expect("hexadecimal digits are ASCII"), self.node.0)
     }
 }
 

@@ -196,18 +196,18 @@ const DIGITS: &[Option<u8>; 256] = &{
     digits
 };
 
-struct Base32(Uuid);
-
-impl fmt::Display for Base32 {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bits = self.0.as_u128();
-        let mut text = [0u8; 26];
-        for (place, letter) in text.iter_mut().enumerate() {
-            let shift = 125 - 5 * place;
-            *letter = ALPHABET[(bits >> shift) as usize & 31];
-        }
-        f.write_str(core::str::from_utf8(&text).expect("the alphabet is ASCII"))
+/// Writes the prefix and the 26 digits at once, so that `to_string` allocates only once.
+fn write_base32(f: &mut fmt::Formatter<'_>, prefix: &str, id: Uuid) -> fmt::Result {
+    let mut buffer = [0u8; 32];
+    let text = &mut buffer[..prefix.len() + 26];
+    let (start, digits) = text.split_at_mut(prefix.len());
+    start.copy_from_slice(prefix.as_bytes());
+    let mut bits = id.as_u128();
+    for digit in digits.iter_mut().rev() {
+        *digit = ALPHABET[bits as usize & 31];
+        bits >>= 5;
     }
+    f.write_str(core::str::from_utf8(text).expect("the alphabet is ASCII"))
 }
 
 fn parse_base32(text: &str) -> Option<Uuid> {
@@ -228,8 +228,8 @@ fn parse_base32(text: &str) -> Option<Uuid> {
 impl fmt::Display for TaskId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            TaskId::Single(id) => write!(f, "task_{}", Base32(*id)),
-            TaskId::Step(run, step) => write!(f, "task_{}-{step}", Base32(run.0)),
+            TaskId::Single(id) => write_base32(f, "task_", *id),
+            TaskId::Step(run, step) => write_base32(f, "task_", run.0).and_then(|()| write!(f, "-{step}")),
         }
     }
 }
@@ -252,7 +252,7 @@ macro_rules! base32_ids {
     ($($type:ty, $prefix:literal, $what:literal;)+) => {
         $(impl fmt::Display for $type {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, concat!($prefix, "{}"), Base32(self.0))
+                write_base32(f, $prefix, self.0)
             }
         }
 

@@ -200,14 +200,20 @@ impl Call {
         self.parameters(|name| A::NAMES.contains(&name))
     }
 
-    fn parameters<Q: DeserializeOwned>(&self, is_selected: impl Fn(&str) -> bool) -> Result<Q, Refusal> {
-        let is_own = |pair: &&str| {
-            let name = pair.split('=').next().unwrap_or(pair);
-            !pair.is_empty() && !SHARED.contains(&name) && is_selected(name)
-        };
-        let own: Vec<&str> = self.query.split('&').filter(is_own).collect();
-        orc_api::parse_query(&own.join("&"))
+    fn parameters<Q: DeserializeOwned>(&self, is_selected: fn(&str) -> bool) -> Result<Q, Refusal> {
+        orc_api::parse_query(&self.selected_query(is_selected))
             .map_err(|error| Refusal::bad_request(format!("in the query: {}", json::with_suggestion(&error))))
+    }
+
+    fn selected_query(&self, is_selected: fn(&str) -> bool) -> Cow<'_, str> {
+        let is_own = |pair: &str| {
+            let name = pair.split_once('=').map_or(pair, |(name, _)| name);
+            !SHARED.contains(&name) && is_selected(name)
+        };
+        if self.query.split('&').all(is_own) {
+            return self.query.as_str().into();
+        }
+        self.query.split('&').filter(|pair| is_own(pair)).collect::<Vec<_>>().join("&").into()
     }
 
     /// Returns one of the query parameters common to all read requests.

@@ -6,11 +6,11 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures::{
     FutureExt, SinkExt, StreamExt,
-    future::{AbortHandle, Abortable, abortable},
+    future::{AbortHandle, Abortable, abortable, poll_immediate},
     stream::{FuturesUnordered, SplitSink, SplitStream},
 };
 use orc_api::calls::{CALLS_MAX, CallHead, CancelCall, Headers, MESSAGE_MAX, split};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{sleep, timeout};
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, frame::coding::CloseCode};
 use warp::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 
@@ -39,6 +39,8 @@ const BYTES_PER_SECOND_MIN: u64 = 16 << 10;
 /// Calls beyond the channel's concurrency limit are refused. Once this many refusals are waiting to be sent,
 /// the node stops reading from the channel.
 const REFUSALS_MAX: usize = 1_024;
+/// After this many messages in a row, the channel runs their calls and sends answers.
+const MESSAGES_AT_ONCE_MAX: usize = 32;
 /// The node closes a channel that has been idle for this long. Clients use a shorter timeout, so they
 /// normally close it first.
 const IDLE_MAX: Duration = Duration::from_secs(120);
@@ -91,6 +93,10 @@ impl<C: Future<Output = (u64, Bytes)>> InFlight<C> {
         self.calls.len()
     }
 
+    fn has_room(&self) -> bool {
+        self.len() < CALLS_MAX + REFUSALS_MAX
+    }
+
     fn is_empty(&self) -> bool {
         self.calls.is_empty()
     }
@@ -104,21 +110,13 @@ async fn serve(gateway: Arc<Gateway>, socket: WebSocket, slot: Option<Arc<Slot>>
     let mut closed = std::pin::pin!(gateway.closed());
     // In a set of its own, the future is polled only when it was woken, not for every message.
     let mut allowed = FuturesUnordered::from_iter([gateway.access_ended(&caller)]);
-    let (mut open, mut idle_at) = (true, Instant::now() + IDLE_MAX);
+    let begin_call = |message: &Bytes, admitted| begin(&gateway, &caller, message, slot.as_ref(), admitted);
+    let mut open = true;
     while open || !in_flight.is_empty() {
         let served = tokio::select! {
-            message = next(&mut messages), if open && in_flight.len() < CALLS_MAX + REFUSALS_MAX => match message {
-                Some(message) if message.is_text() => {
-                    in_flight.cancel(&message.into_data());
-                    Ok(())
-                }
-                Some(message) => {
-                    let admitted = in_flight.len() < CALLS_MAX;
-                    begin(&gateway, &caller, &message.into_data(), slot.as_ref(), admitted)
-                        .map(|(id, call)| in_flight.push(id, call))
-                }
-                None => Err(Gone),
-            },
+            first = next(&mut messages), if open && in_flight.has_room() => {
+                take_messages(first, &mut messages, &mut in_flight, &begin_call).await
+            }
             answer = in_flight.next(), if !in_flight.is_empty() => match answer {
                 Some(answer) => send_answers(&gateway, &mut sink, answer, &mut in_flight).await,
                 None => Ok(()),
@@ -131,12 +129,12 @@ async fn serve(gateway: Arc<Gateway>, socket: WebSocket, slot: Option<Arc<Slot>>
                 open = false;
                 Ok(())
             }
-            () = sleep_until(idle_at), if in_flight.is_empty() => Err(Gone),
+            // The block creates no timer while the branch is disabled.
+            () = async { sleep(IDLE_MAX).await }, if in_flight.is_empty() => Err(Gone),
         };
         if let Err(Gone) = served {
             return;
         }
-        idle_at = Instant::now() + IDLE_MAX;
     }
     if allowed.is_empty() {
         // This frame tells the client that its unanswered calls were not executed. Closing a socket with
@@ -147,6 +145,30 @@ async fn serve(gateway: Arc<Gateway>, socket: WebSocket, slot: Option<Arc<Slot>>
     }
     // If the close frame cannot be written, the client has disconnected already.
     let _ = timeout(WRITE_TIMEOUT, sink.close()).await;
+}
+
+/// Takes `first` and the messages that have arrived with it.
+async fn take_messages<C: Future<Output = (u64, Bytes)>>(
+    first: Option<Message>,
+    messages: &mut SplitStream<WebSocket>,
+    in_flight: &mut InFlight<C>,
+    begin_call: impl Fn(&Bytes, bool) -> Result<(u64, C), Gone>,
+) -> Result<(), Gone> {
+    let mut message = first.ok_or(Gone)?;
+    for count in 1.. {
+        if message.is_text() {
+            in_flight.cancel(&message.into_data());
+        } else {
+            let (id, call) = begin_call(&message.into_data(), in_flight.len() < CALLS_MAX)?;
+            in_flight.push(id, call);
+        }
+        if count == MESSAGES_AT_ONCE_MAX || !in_flight.has_room() {
+            break;
+        }
+        let Some(further) = poll_immediate(next(messages)).await else { break };
+        message = further.ok_or(Gone)?;
+    }
+    Ok(())
 }
 
 async fn next(messages: &mut SplitStream<WebSocket>) -> Option<Message> {
@@ -231,5 +253,11 @@ async fn write_within(
     limit: Duration,
     write: impl Future<Output = Result<(), websocket::Error>>,
 ) -> Result<(), Gone> {
-    timeout(limit, write).await.map_err(|_| Gone)?.map_err(|_| Gone)
+    let mut write = std::pin::pin!(write);
+    // Most writes only fill a buffer, and need no timer.
+    let written = match poll_immediate(&mut write).await {
+        Some(written) => written,
+        None => timeout(limit, write).await.map_err(|_| Gone)?,
+    };
+    written.map_err(|_| Gone)
 }

@@ -74,7 +74,7 @@ impl Guard {
         if self.0.origins.is_empty() {
             return None;
         }
-        let origin = value(headers, header::ORIGIN.as_str())?;
+        let origin = value(headers, header::ORIGIN)?;
         let known = self.0.origins.iter().find(|known| **known == *origin)?;
         Some(AllowedPage { origin: known.parse().ok()?, is_member: false })
     }
@@ -101,7 +101,7 @@ impl Guard {
     /// its host name to this machine. The browser then treats the website and the node as the same origin.
     fn check_host(&self, headers: &HeaderMap) -> Result<(), Refusal> {
         let Some(names) = &self.0.hosts else { return Ok(()) };
-        let Some(host) = value(headers, header::HOST.as_str()) else { return Ok(()) };
+        let Some(host) = value(headers, header::HOST) else { return Ok(()) };
         let name = without_port(&host).to_ascii_lowercase();
         // Subdomains of `localhost` are safe from DNS rebinding, because browsers resolve them without a DNS
         // server.
@@ -121,11 +121,11 @@ impl Guard {
 /// Builds the response to a CORS preflight request from an allowed origin. Returns `None` if the request is
 /// not a preflight request.
 fn preflight(method: &Method, headers: &HeaderMap) -> Option<Reply> {
-    let wanted = value(headers, header::ACCESS_CONTROL_REQUEST_METHOD.as_str())?;
+    let wanted = value(headers, header::ACCESS_CONTROL_REQUEST_METHOD)?;
     if *method != Method::OPTIONS {
         return None;
     }
-    let with = value(headers, header::ACCESS_CONTROL_REQUEST_HEADERS.as_str()).unwrap_or_default();
+    let with = value(headers, header::ACCESS_CONTROL_REQUEST_HEADERS).unwrap_or_default();
     let reply = Reply::nothing().header(header::ACCESS_CONTROL_ALLOW_METHODS, &wanted);
     let reply = reply.header(header::ACCESS_CONTROL_ALLOW_HEADERS, &with);
     Some(reply.header(header::ACCESS_CONTROL_MAX_AGE, PREFLIGHT_AGE))
@@ -133,21 +133,21 @@ fn preflight(method: &Method, headers: &HeaderMap) -> Option<Reply> {
 
 /// Whether the request comes from a page whose origin is not the node's.
 fn is_of_another_site(headers: &HeaderMap) -> bool {
-    if let Some(site) = value(headers, FETCH_SITE) {
+    if let Some(site) = value(headers, const { HeaderName::from_static(FETCH_SITE) }) {
         return !["same-origin", "none"].contains(&&*site);
     }
     // Fall back to comparing `Origin` with `Host`. Browsers omit `Sec-Fetch-Site` for WebSockets and for
     // plain HTTP requests to other machines, and old browsers never send it.
-    let Some(origin) = value(headers, header::ORIGIN.as_str()) else { return false };
+    let Some(origin) = value(headers, header::ORIGIN) else { return false };
     let own = || {
-        let (scheme, host) = (origin.split_once("://")?.0, value(headers, header::HOST.as_str())?);
+        let (scheme, host) = (origin.split_once("://")?.0, value(headers, header::HOST)?);
         canonical_origin(&format!("{scheme}://{host}"))
     };
     canonical_origin(&origin).is_none_or(|origin| own() != Some(origin))
 }
 
 fn foreign_page(headers: &HeaderMap) -> Refusal {
-    let origin = value(headers, header::ORIGIN.as_str()).and_then(|origin| canonical_origin(&origin));
+    let origin = value(headers, header::ORIGIN).and_then(|origin| canonical_origin(&origin));
     let (page, advice) = match origin {
         Some(origin) => {
             (format!("a web page of {origin}"), format!("start every node with --browser-origins {origin}"))
@@ -166,7 +166,7 @@ fn foreign_page(headers: &HeaderMap) -> Refusal {
 
 /// Returns the value of a header. An empty header counts as missing. The values of a repeated header are
 /// joined with commas, which yields a value that the guard never accepts.
-fn value<'h>(headers: &'h HeaderMap, name: &str) -> Option<Cow<'h, str>> {
+fn value(headers: &HeaderMap, name: HeaderName) -> Option<Cow<'_, str>> {
     let mut values = headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
     let first = values.next()?;
     let all = values.fold(first, |all, next| format!("{all}, {next}").into());

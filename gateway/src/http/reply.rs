@@ -22,6 +22,9 @@ use crate::http::{
     problem::Refusal,
 };
 
+/// Most answers fit, so their buffer never grows.
+const USUAL_BODY_BYTES: usize = 512;
+
 /// Bodies up to this number of bytes do not count against the memory budget.
 const SHORT: usize = 16 << 10;
 
@@ -45,7 +48,8 @@ enum Body {
 impl Reply {
     /// A reply with status 200 and a JSON body.
     pub fn json<T: Serialize>(value: &T) -> Reply {
-        let bytes = serde_json::to_vec(value).expect("bodies have string keys, so they serialize");
+        let mut bytes = Vec::with_capacity(USUAL_BODY_BYTES);
+        serde_json::to_writer(&mut bytes, value).expect("bodies have string keys, so they serialize");
         Reply::bytes(headers::JSON, bytes.into())
     }
 
