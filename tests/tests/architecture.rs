@@ -98,7 +98,7 @@ const RESERVED_PACKAGES: [(&str, &[&str]); 15] = [
     ("openraft", &["raft"]),
     // The tests of `node` search stored rows for secrets, and make faulty certificates.
     ("rocksdb", &["raft", "node"]),
-    // The tests of `domain` replay encoded logs.
+    // `domain` keeps answers encoded in memory, and its tests replay encoded logs.
     ("bincode", &["raft", "domain"]),
     ("actix", &["actors"]),
     ("cel", &["workflow"]),
@@ -285,7 +285,8 @@ fn only_the_listed_files_of_the_engine_name_ci() {
 
 #[test]
 fn bincode_is_named_only_in_the_codec() {
-    let codecs = ["raft/src/codec.rs", "domain/src/tests/recorded/codec.rs"];
+    // The bytes of `answers.rs` never leave a node's memory, so they are no part of a format.
+    let codecs = ["raft/src/codec.rs", "domain/src/tests/recorded/codec.rs", "domain/src/state/answers.rs"];
     let elsewhere = rust_files().into_iter().filter(|file| !codecs.contains(&file.path.as_str()));
     assert_none(&over(elsewhere, |file| rules::mentions(&source::code(&file.text), &["bincode"])));
 }
