@@ -103,7 +103,7 @@ lint-libraries: setup
 	cargo clippy -p orc-client -- -D warnings # without the feature `tls`
 	$(CLIPPY_OTHER) benches/libraries/Cargo.toml -- -D warnings
 
-TYPED_SCRIPTS := .ci/*.py tools/{build,machine,nodes,processes,quick}.py benches/{bench_artifacts,bench_ci,bench_functions,bench_history,bench_libraries,history,soak,ci/*,functions/*,libraries/*}.py deploy/packaging/*.py
+TYPED_SCRIPTS := .ci/*.py tools/{build,machine,nodes,processes,quick}.py benches/{bench_artifacts,bench_ci,bench_functions,bench_history,bench_libraries,history,plot_ratios,soak,ci/*,functions/*,libraries/*}.py deploy/packaging/*.py
 MYPY = $(IN_PYTHON_ENV) MYPYPATH=tools:tests/manual mypy --strict --cache-dir=/dev/null
 
 lint-python: ## Ruff and mypy on the Python code of tests, tools and examples
@@ -113,6 +113,7 @@ lint-python: ## Ruff and mypy on the Python code of tests, tools and examples
 	  tests/install/{connected,first_commit,systems}.py \
 	  $$(ls tests/{breaks,conformance,conformance/drivers,contract,packages}/*.py | grep -v '/test_\|/conftest')
 	$(MYPY) $$(ls tests/interfaces/*.py | grep -v '/test_\|/conftest')
+	$(PYTHON) benches/plot_ratios.py --check
 
 licenses: ## the licences, bans and sources of deny.toml; needs cargo-deny
 	cargo deny --locked check licenses bans sources

@@ -34,6 +34,9 @@ bench-bursts: measured-program ## a foreach over 10,000 items beside state write
 bench-peers: measured-program ## orc and its peers (Restate, etcd, NATS, BullMQ) in turn on this machine; ARGS="--only w3 --rounds 1"
 	@$(BENCH_PYTHON) benches/bench_peers.py --binary $(MEASURED) $(ARGS)
 
+bench-plot: ## draws the first table of docs/benchmarks.md as docs/pictures/ratios.png
+	@$$(PYTHON=$(PYTHON) tools/python_env.sh matplotlib==3.11.2)/python benches/plot_ratios.py
+
 bench-ci: measured-program ## checkouts, caches, checkpoints, logs and pushes beside git, tar and Buildbot, about 10 minutes; ARGS="--sizes tiny --rounds 1"
 	@$(BENCH_PYTHON) benches/bench_ci.py --binary $(MEASURED) $(ARGS)
 
