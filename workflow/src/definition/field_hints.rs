@@ -3,7 +3,7 @@
 use super::suggest::did_you_mean;
 
 /// The names that other tools use, a field that the same map must allow, and the hint. `""` fits any map.
-const FOREIGN: [(&[&str], &str, &str); 42] = [
+const FOREIGN: [(&[&str], &str, &str); 45] = [
     (&["on"], "triggers", "write `triggers`, such as `triggers: { push: {}, pullRequest: {} }`"),
     (&["jobs", "stages"], "steps", JOBS),
     (&["run-name"], "title", "write `title`"),
@@ -44,7 +44,18 @@ const FOREIGN: [(&[&str], &str, &str); 42] = [
         "write `matrix` on the step, such as `matrix: { node: [20, 22], failFast: true, maxParallel: 2 }`",
     ),
     (&["timeout-minutes"], "", "write `timeout` with a unit, such as `timeout: 10m`"),
-    (&["continue-on-error", "allow_failure"], "", "write `continueOnError`"),
+    (&["continue-on-error", "allow_failure", "allowFailure"], "", "write `continueOnError`"),
+    (
+        &["when", "only", "rules"],
+        "needs",
+        "write `if`, such as `if: git.branch == 'main'`, or `manual: true`",
+    ),
+    (&["sleep"], "needs", "write a step of its own, such as `wait: 30s`"),
+    (
+        &["maxParallel", "max-parallel"],
+        "needs",
+        "write it inside `matrix` or `foreach`, such as `matrix: { node: [20, 22], maxParallel: 2 }`",
+    ),
     (&["working-directory", "cwd"], "", "write `workdir`"),
     (&["run"], "mergeStreams", "write `shell` and `workdir` directly in `defaults`"),
     (

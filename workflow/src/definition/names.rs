@@ -374,9 +374,7 @@ impl NameScope<'_> {
                     self.check_exported(&mut reader.report, node, name);
                 }
                 ("trigger", Some(field)) if !names_of(&TRIGGER).contains(&field.as_str()) => {
-                    let suggestion = did_you_mean(field, names_of(&TRIGGER));
-                    let message = format!("no `trigger` has `{field}`{suggestion}");
-                    reader.report.at_unless_stored(node, code::UNKNOWN_NAME, message);
+                    report_trigger_field(&mut reader.report, node, field)
                 }
                 (root, _) if ROOTS.contains(&root) => {
                     name_warnings::check_fields(&mut reader.report, node, path)
@@ -476,7 +474,13 @@ impl NameScope<'_> {
             let is_of_github = matches!(field.as_str(), "outcome" | "result");
             let suggestion =
                 did_you_mean(if is_of_github { "conclusion" } else { field.as_str() }, STEP_FIELDS);
-            let message = format!("a step has no `{field}`{suggestion}");
+            let advice = match field.as_str() {
+                "success" | "succeeded" | "ok" => format!(": write `steps.{id}.conclusion == 'success'`"),
+                "failure" | "failed" => format!(": write `steps.{id}.conclusion == 'failure'`"),
+                _ if suggestion.is_empty() => format!(": it has {}", STEP_FIELDS.join(", ")),
+                _ => suggestion,
+            };
+            let message = format!("a step has no `{field}`{advice}");
             return report.at_unless_stored(node, code::UNKNOWN_NAME, message);
         }
         name_warnings::check_fields(report, node, path);
@@ -548,6 +552,21 @@ impl NameScope<'_> {
             _ => "a name alone is an output of a step before, or an input",
         });
     }
+}
+
+fn report_trigger_field(report: &mut Report, node: &Node, field: &str) {
+    let of_git = match field {
+        "commit" => Some("sha"),
+        "ref" => Some("branch"),
+        "pullRequest" | "pull_request" => Some("pr"),
+        other => Git::NAMES.into_iter().find(|name| *name == other),
+    };
+    let advice = match of_git {
+        Some(name) if report.is_of_repository => format!(": write `git.{name}`"),
+        Some(name) => format!(": a repository's file has `git.{name}`"),
+        None => did_you_mean(field, names_of(&TRIGGER)),
+    };
+    report.at_unless_stored(node, code::UNKNOWN_NAME, format!("no `trigger` has `{field}`{advice}"));
 }
 
 fn check_var(reader: &mut Reader<'_>, node: &Node, name: &String) {

@@ -5,7 +5,9 @@ use super::vocabulary::{GIT, names_of};
 /// GitHub Actions ignores the case of a function's name.
 pub(super) fn function_advice(name: &str) -> Option<&'static str> {
     Some(match name.to_ascii_lowercase().as_str() {
-        "hashfiles" => "list the files in `keyFiles` of the `cache`, which adds their hash to the key",
+        "hashfiles" | "hash" => {
+            "list the files in `keyFiles` of the `cache`, which adds their hash to the key"
+        }
         "tojson" => "leave it out: a list or map becomes JSON wherever text is needed",
         "fromjson" => "leave it out: an output that a script writes as JSON is a list or map already",
         "cancelled" => {

@@ -44,9 +44,18 @@ pub(crate) fn condition_warning(expression: &str, has_git: bool) -> Option<Strin
     (is_path && is_no_boolean(shape(&names, has_git))).then(|| compare_it(expression))
 }
 
-/// Says what to write instead of the unknown function or the filter that makes an expression invalid.
+/// Says what to write instead of the unknown function, the filter or the braces that make an expression invalid.
 pub(crate) fn function_hint(expression: &str) -> Option<String> {
     let Ok((parsed, _)) = Program::parse_syntax(expression) else {
+        if expression.contains("${{") {
+            let words = expression.replace("${{", "").replace("}}", "");
+            let bare = words.split_whitespace().collect::<Vec<_>>().join(" ");
+            let example = Program::parse_syntax(&bare).is_ok().then(|| format!(", as in `{bare}`"));
+            return Some(format!(
+                "all of this is an expression: leave out `${{{{ }}}}`{}",
+                example.unwrap_or_default()
+            ));
+        }
         let advice =
             "there is no `.*`: write `failure()` for the results of `needs`, or `list.map(x, x.name)`";
         return (expression.contains(".*.") || expression.contains(".*,")).then(|| advice.to_owned());

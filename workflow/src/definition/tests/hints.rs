@@ -12,6 +12,10 @@ fn an_unknown_field_is_answered_with_the_right_one() {
         ("", "run: x, retries: 2", "`retry: 3`"),
         ("", "run: x, depends_on: b", "hint: write `needs`"),
         ("", "script: x", "hint: write `run`"),
+        ("", "run: x, allowFailure: true", "hint: write `continueOnError`"),
+        ("", "run: x, when: always", "hint: write `if`"),
+        ("", "run: x, sleep: 5", "`wait: 30s`"),
+        ("", "run: x, maxParallel: 2", "inside `matrix` or `foreach`"),
         ("", "rnu: x", "did you mean `run`?"),
         ("", "run: x, sandbox: { zebra: 1 }", "`zebra`\n  hint: allowed here: hosts\n"),
         (
@@ -137,5 +141,23 @@ fn the_replacement_of_an_action_keeps_its_arguments() {
     ] {
         let errors = file("", &format!("uses: actions/{action}@v4, with: {{ {with} }}")).expect_err(with);
         assert!(errors.contains(expected), "{errors}");
+    }
+}
+
+#[test]
+fn a_wrong_expression_is_answered_with_the_right_one() {
+    for (expression, expected) in [
+        ("trigger.tag == 'a'", "no `trigger` has `tag`: write `git.tag`"),
+        ("trigger.commit == 'a'", "write `git.sha`"),
+        ("trigger.pullRequest == 1", "write `git.pr`"),
+        ("trigger.isue == 1", "did you mean `issue`?"),
+        ("hash('a') == 'b'", "`keyFiles`"),
+        ("steps.a.success", "write `steps.a.conclusion == 'success'`"),
+        ("steps.a.zebra", "it has outputs, status, conclusion, error, attempts"),
+        ("${{ git.branch }} == 'main'", "leave out `${{ }}`, as in `git.branch == 'main'`"),
+    ] {
+        let steps = format!("run: x }}, {{ id: b, run: x, if: \"{expression}\"");
+        let errors = file("", &steps).expect_err(expected);
+        assert!(errors.contains(expected), "{expected}: {errors}");
     }
 }
