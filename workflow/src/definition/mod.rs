@@ -33,6 +33,8 @@ mod handlers;
 mod inherit;
 mod inputs;
 mod limits;
+mod lost_commands;
+mod lost_failures;
 mod matrix;
 mod name_warnings;
 mod names;

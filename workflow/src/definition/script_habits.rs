@@ -2,6 +2,7 @@
 
 use super::{
     inherit::Defaults,
+    lost_commands, lost_failures,
     read::Reader,
     script::first_line,
     shell_text::{Command, ShellText},
@@ -99,17 +100,25 @@ pub(super) fn check(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) {
         reader.report.advise(node, &warning);
     }
     super::publish_warnings::check(&mut reader.report, node, &text, own, is_set);
-    if ends_in_background(&text) {
+    let line = chosen.or(own.script.get("shell").map(|shell| &**shell)).unwrap_or_default();
+    let lost = lost_commands::warnings(node, &text).into_iter().chain(lost_failures::warning(&text, line));
+    lost.for_each(|warning| reader.report.advise(node, &warning));
+    advise_on_processes(reader, node, &text, line);
+    advise_on_tools(reader, node, &text);
+}
+
+/// `shell` is the command line of the script's shell.
+fn advise_on_processes(reader: &mut Reader<'_>, node: &Node, text: &ShellText, shell: &str) {
+    if ends_in_background(text) {
         let warning = "a program that is started with `&` ends with its step: declare it in `services`, or use \
                        it in the same script";
         reader.report.advise(node, warning);
     }
-    if traces_mask(&text, chosen.or(own.script.get("shell").map(|shell| &**shell)).unwrap_or_default()) {
+    if traces_mask(text, shell) {
         let warning = "the shell's trace prints a value before `::add-mask::` hides it: write `set +x` before the \
                        command that obtains the value";
         reader.report.advise(node, warning);
     }
-    advise_on_tools(reader, node, &text);
 }
 
 /// Whether the option `-x` is on where the script prints a mask. `shell` is its command line.

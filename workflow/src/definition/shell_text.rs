@@ -6,6 +6,8 @@ pub(super) struct ShellText {
     pub(super) commands: Vec<Command>,
     /// Whether no here-document has ended the scan.
     pub(super) is_whole: bool,
+    /// The quote that is still open where the scan ends.
+    pub(super) open_quote: Option<char>,
 }
 
 /// The text up to a line break, `;`, `&&` or `||`.
@@ -18,6 +20,23 @@ pub(super) struct Command {
     expanded: String,
     /// Whether `||` or an `if` without `else` may leave the command out.
     pub(super) is_optional: bool,
+    pub(super) end: End,
+    /// Whether the command ends inside parentheses.
+    pub(super) is_nested: bool,
+    /// The comment at its end, without the `#`.
+    pub(super) comment: String,
+}
+
+/// The sign behind a command.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) enum End {
+    /// A line break, `;` or the end of the script.
+    #[default]
+    Line,
+    And,
+    Or,
+    /// `;;`
+    Case,
 }
 
 const KEYWORDS: [&str; 9] = ["if", "elif", "then", "else", "while", "until", "do", "!", "{"];
@@ -26,6 +45,11 @@ impl Command {
     /// The words, beginning with the program.
     pub(super) fn words(&self) -> Vec<&str> {
         self.code.split_whitespace().skip_while(|word| KEYWORDS.contains(word)).collect()
+    }
+
+    /// The reserved words before the program.
+    pub(super) fn keywords(&self) -> impl Iterator<Item = &str> {
+        self.code.split_whitespace().take_while(|word| KEYWORDS.contains(word))
     }
 
     /// The variables that the command reads.
@@ -42,7 +66,7 @@ impl Command {
 
 impl ShellText {
     pub(super) fn of(script: &str) -> ShellText {
-        let mut text = ShellText { commands: Vec::new(), is_whole: true };
+        let mut text = ShellText { commands: Vec::new(), is_whole: true, open_quote: None };
         let (mut letters, mut command) = (script.chars().peekable(), Command::default());
         // The open quotes and parentheses.
         let mut open: Vec<char> = Vec::new();
@@ -68,7 +92,7 @@ impl ShellText {
                     command.push(letter, Some(letter));
                 }
                 (None, '#') if command.code.chars().next_back().is_none_or(char::is_whitespace) => {
-                    while letters.next_if(|next| *next != '\n').is_some() {}
+                    command.comment = std::iter::from_fn(|| letters.next_if(|next| *next != '\n')).collect();
                 }
                 (None, '<')
                     if command.code.ends_with('<') && next != Some('<') && !command.code.ends_with("<<") =>
@@ -76,10 +100,11 @@ impl ShellText {
                     text.is_whole = false;
                     break;
                 }
-                (None, '\n' | ';') => text.end(&mut command),
+                (None, ';') if next == Some(';') => text.end(&mut command, End::Case, &open),
+                (None, '\n' | ';') => text.end(&mut command, End::Line, &open),
                 (None, '&' | '|') if next == Some(letter) => {
                     letters.next();
-                    text.end(&mut command);
+                    text.end(&mut command, if letter == '&' { End::And } else { End::Or }, &open);
                     command.is_optional = letter == '|';
                 }
                 (None, _) => {
@@ -92,16 +117,20 @@ impl ShellText {
                 }
             }
         }
-        text.end(&mut command);
+        text.end(&mut command, End::Line, &open);
+        text.open_quote = open.into_iter().rfind(|sign| *sign != '(');
         text.mark_branches();
         text
     }
 
-    fn end(&mut self, command: &mut Command) {
-        let ended = std::mem::take(command);
+    fn end(&mut self, command: &mut Command, end: End, open: &[char]) {
+        let ended = Command { end, is_nested: !open.is_empty(), ..std::mem::take(command) };
         if ended.code.trim().is_empty() {
             // A line break may follow `||`.
             command.is_optional = ended.is_optional;
+            if let Some(last) = self.commands.last_mut().filter(|_| end == End::Case) {
+                last.end = end;
+            }
         } else {
             self.commands.push(ended);
         }
@@ -111,9 +140,9 @@ impl ShellText {
     fn mark_branches(&mut self) {
         let (mut depth, mut start, mut has_else) = (0usize, 0, false);
         for at in 0..self.commands.len() {
-            let code = &self.commands[at].code;
-            let mut keywords = code.split_whitespace().take_while(|word| KEYWORDS.contains(word));
-            let (opens, first) = (keywords.any(|word| word == "if"), code.split_whitespace().next());
+            let command = &self.commands[at];
+            let opens = command.keywords().any(|word| word == "if");
+            let first = command.code.split_whitespace().next();
             let closes = first == Some("fi") && depth > 0;
             has_else |= first == Some("else");
             if opens && depth == 0 {

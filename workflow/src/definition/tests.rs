@@ -19,6 +19,7 @@ mod examples;
 mod forms;
 mod habits;
 mod hints;
+mod lost_commands;
 mod manual;
 mod misspelled_expressions;
 mod misspellings;

@@ -24,6 +24,17 @@ pub(super) struct Node {
     /// The source text of an unquoted value. It preserves spellings such as `3.10`, which would parse as
     /// `3.1`.
     pub(super) written: Option<Box<str>>,
+    /// Set for a text that YAML reads differently than it may look.
+    pub(super) layout: Option<Rc<Layout>>,
+}
+
+/// The parts of a text's source that its value lacks.
+#[derive(Debug, PartialEq)]
+pub(super) struct Layout {
+    /// The source, if it has several lines and YAML may have joined them. Otherwise empty.
+    pub(super) folded: String,
+    /// The comment that ends an unquoted text, without its `#`.
+    pub(super) comment: String,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -55,7 +66,7 @@ impl Entry {
 impl Node {
     /// Creates a node with an empty JSON pointer. [`Node::set_pointers`] sets the pointer later.
     pub(super) fn new(value: Value, at: Option<Position>) -> Node {
-        Node { value, at, pointer: Rc::default(), written: None }
+        Node { value, at, pointer: Rc::default(), written: None, layout: None }
     }
 
     /// Creates a tree from a JSON value, without positions or pointers. The recursion is bounded by the

@@ -1,7 +1,10 @@
 //! Parses YAML 1.2, including JSON and merge keys, into a tree. This module also reports duplicate fields and
 //! limits how much data YAML aliases can expand to.
 
-use std::collections::{HashMap, HashSet};
+use std::{
+    collections::{HashMap, HashSet},
+    rc::Rc,
+};
 
 use orc_internal::json_text::{RESERVED_KEY, has_reserved_key, reserved_key_message};
 use serde::de::IgnoredAny;
@@ -10,7 +13,7 @@ use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, ScanError, Span, T
 
 use super::{
     error::{Report, code},
-    tree::{Entry, Node, Position, Value},
+    tree::{Entry, Layout, Node, Position, Value},
     yaml_hints::hint,
 };
 
@@ -56,6 +59,7 @@ type Built = (Result<Node, ParseError>, Report);
 fn build(text: &str, depth_max: usize) -> Built {
     let mut report = Report::default();
     let mut builder = Builder {
+        source: text,
         report: &mut report,
         stack: Vec::new(),
         root: None,
@@ -157,6 +161,7 @@ impl OpenCollection {
 }
 
 struct Builder<'r> {
+    source: &'r str,
     report: &'r mut Report,
     stack: Vec<OpenCollection>,
     root: Option<Node>,
@@ -200,7 +205,10 @@ impl Builder<'_> {
                 if is_plain && text == "<<" && self.begins_merge(position) {
                     return Ok(());
                 }
-                let node = self.scalar(&text, is_plain, tag.as_deref(), position)?;
+                let mut node = self.scalar(&text, is_plain, tag.as_deref(), position)?;
+                if !matches!(style, ScalarStyle::Literal { .. }) {
+                    node.layout = layout(self.source, &span, is_plain).map(Rc::new);
+                }
                 self.remember_and_add(node, anchor)
             }
             Event::SequenceStart { anchor_id: anchor, .. } => {
@@ -349,6 +357,18 @@ impl Builder<'_> {
         }
         Ok(())
     }
+}
+
+fn layout(source: &str, span: &Span, is_plain: bool) -> Option<Layout> {
+    let place = span.byte_range()?;
+    let folded = source.get(place.clone())?.trim();
+    let folded = if folded.contains(['\n', '\r']) { folded } else { "" };
+    let after = source.get(place.end..)?.trim_start_matches([' ', '\t']);
+    let comment =
+        after.strip_prefix('#').filter(|_| is_plain).and_then(|rest| rest.split(['\n', '\r']).next());
+    let comment = comment.unwrap_or_default();
+    (!folded.is_empty() || !comment.is_empty())
+        .then(|| Layout { folded: folded.to_owned(), comment: comment.to_owned() })
 }
 
 /// Appends the fields of a map, or of each map in a list. Returns false for any other value.

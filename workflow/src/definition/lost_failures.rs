@@ -1,0 +1,81 @@
+//! Warns about a command whose failure does not stop its script. The shell's `-e` ignores a command before `&&` and
+//! one behind `!`, so their status counts only at the end of the script.
+
+use super::{
+    lost_commands::quoted,
+    shell_text::{Command, End, ShellText},
+};
+
+/// Before `&&`, these programs ask a question or cannot fail.
+const CONDITIONS: [&str; 14] = [
+    "[", "[[", "test", "command", "which", "type", "hash", "true", ":", "echo", "printf", "sleep", "export",
+    "set",
+];
+/// Behind `&&`, these words show that the author expects failures.
+const JUMPS: [&str; 4] = ["break", "continue", "exit", "return"];
+/// The status of the command before one of these words may become that of the script.
+const CLOSING_WORDS: [&str; 6] = ["fi", "else", "elif", "esac", "}", ")"];
+
+/// `shell` is the command line that the step has chosen, or empty.
+pub(super) fn warning(text: &ShellText, shell: &str) -> Option<String> {
+    let options: Vec<&str> = shell.split_whitespace().filter(|word| word.starts_with(['-', '{'])).collect();
+    let mut stops = options.is_empty() || options.iter().any(|option| has_errexit(option, '-'));
+    let lists: Vec<&[Command]> =
+        text.commands.split_inclusive(|command| matches!(command.end, End::Line | End::Case)).collect();
+    lists.iter().zip(lists.iter().skip(1)).find_map(|(list, next)| {
+        if let ["set", options @ ..] = list[0].words().as_slice() {
+            stops |= options.iter().any(|option| has_errexit(option, '-'));
+            stops &= !options.iter().any(|option| has_errexit(option, '+'));
+        }
+        ignored_failure(list).filter(|_| stops && is_dropped(list, &next[0]))
+    })
+}
+
+fn has_errexit(option: &str, sign: char) -> bool {
+    option.strip_prefix(sign).is_some_and(|letters| !letters.starts_with('-') && letters.contains('e'))
+}
+
+/// Whether the script goes on with `next`, and nothing reads the status of `list`.
+fn is_dropped(list: &[Command], next: &Command) -> bool {
+    let is_condition = list[0].keywords().any(|word| matches!(word, "if" | "elif" | "while" | "until"))
+        || matches!(next.keywords().next(), Some("then" | "do"));
+    let is_handled = list.iter().any(|command| {
+        command.end == End::Or
+            || command.end == End::Case
+            || command.code.trim_end().ends_with('&')
+            || command.words().first().is_some_and(|word| JUMPS.contains(word))
+    });
+    let first = next.code.split_whitespace().next().unwrap_or_default();
+    !is_condition && !is_handled && !CLOSING_WORDS.contains(&first) && !next.written.contains("$?")
+}
+
+/// Describes the first command of an `&&` list whose failure the shell ignores.
+fn ignored_failure(list: &[Command]) -> Option<String> {
+    if let [only] = list
+        && only.keywords().last() == Some("!")
+        && !only.is_nested
+    {
+        let (_, command) = only.written.split_once('!')?;
+        let command = quoted(command.trim_start());
+        return Some(format!(
+            "the script goes on whatever `! {command}` returns: write `if {command}; then exit 1; fi`"
+        ));
+    }
+    let command =
+        list.iter().find(|command| command.end == End::And && !command.is_nested && can_fail(command))?;
+    Some(format!(
+        "the script goes on if `{}` fails, because `&&` follows it: put each command on its own line, or end the \
+         line with `|| exit`",
+        quoted(command.written.trim_start())
+    ))
+}
+
+fn can_fail(command: &Command) -> bool {
+    let words = command.words();
+    let is_quiet_search = words.windows(2).any(|pair| pair[0] == "grep" && pair[1].starts_with("-q"));
+    let is_plain = |program: &&str| {
+        let is_assignment = words.len() == 1 && program.contains('=') && !program.contains("$(");
+        CONDITIONS.contains(program) || program.starts_with("((") || is_assignment
+    };
+    !is_quiet_search && !words.first().is_none_or(is_plain)
+}
