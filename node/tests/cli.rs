@@ -226,6 +226,17 @@ fn a_plan_shows_nested_steps_and_handlers() {
 }
 
 #[test]
+fn a_strict_validation_fails_for_a_warning_that_leaves_the_file_valid() {
+    let file = |script: &str| format!("name: W\nstrict: true\nsteps:\n- run: {script}\n");
+    let status = |flags: &[&str], script| {
+        orc_with_input(&[&["validate", "-"], flags].concat(), &file(script)).status.code()
+    };
+    let lossy = "./test.sh && echo passed; echo done";
+    assert_eq!([status(&[], lossy), status(&["--strict"], "./test.sh")], [Some(0); 2]);
+    assert_eq!([status(&["--strict"], lossy), status(&["--strict", "-o", "json"], lossy)], [Some(8); 2]);
+}
+
+#[test]
 fn the_examples_are_valid() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
     for name in ["data-processing.yaml", "ml-training.yaml", "parallel-ci.yaml", "publish-model.yaml"] {

@@ -58,6 +58,9 @@ impl From<GraphFormat> for Drawing {
 pub struct ValidateArgs {
     /// Workflow files (YAML or JSON) or folders; - is stdin [default: the .orc of this repository]
     files: Vec<PathBuf>,
+    /// Also exits with 8 if there are only warnings
+    #[arg(long)]
+    strict: bool,
 }
 
 #[derive(Debug, Subcommand)]
@@ -182,17 +185,21 @@ pub(crate) async fn run(global: &Global, out: &Out, command: WorkflowCommand) ->
 pub(crate) fn validate(out: &Out, args: ValidateArgs) -> Result<(), Failure> {
     let paths = if args.files.is_empty() { vec![repository_folder()?] } else { args.files };
     let mut documents = Vec::new();
-    let mut valid = true;
+    let mut passes = true;
     for WorkflowFile { name: file, text } in files::read(&paths, true)? {
         let Checked { result, warnings } = check(&file, &text);
         let result = result.and_then(check_storable);
-        valid &= result.is_ok();
+        passes &= result.is_ok() && (!args.strict || warnings.is_empty());
         if out.is_structured() {
             documents.push(document(&file, &result, &warnings));
             continue;
         }
         warnings.iter().for_each(|warning| note(&warning.render_as_warning(&file)));
         match result {
+            Ok(_) if args.strict && !warnings.is_empty() => {
+                let count = crate::args::values::counted(warnings.len(), "warning", "warnings");
+                note(&format!("{file}: {count}, which --strict does not accept"));
+            }
             Ok(compiled) => {
                 Failure::ignoring_closed_stdout(out.line(&format!("{file}: valid, {}", summary(&compiled))))?;
                 // No edit of the file could silence a warning about this.
@@ -211,7 +218,7 @@ pub(crate) fn validate(out: &Out, args: ValidateArgs) -> Result<(), Failure> {
         [only] => out.document(only),
         many => out.document(&many),
     })?;
-    if valid { Ok(()) } else { Err(Failure::Definition) }
+    if passes { Ok(()) } else { Err(Failure::Definition) }
 }
 
 /// Compiles a document with the files that it uses. Errors are printed on stderr.
