@@ -59,6 +59,7 @@ async fn handle(ctx: TaskCtx, payload: Value) -> Result<Value, TaskError> {
     } else {
         ctx.alive_while(Box::pin(perform(&ctx, client, &request))).await?
     };
+    debug_assert!(orc_internal::actions::lists_output(ctx.action(), &output), "{output}");
     // A cancelled attempt reports the output that it has left, and not its result.
     ctx.leave(&output);
     match (ctx.action(), output["commit"].as_str(), output["url"].as_str()) {

@@ -1,5 +1,5 @@
-//! The arguments of the built-in actions. The compiler checks files against this table. Tests compare it with the
-//! types that execute the actions, with the JSON Schema and with the manual.
+//! The arguments and outputs of the built-in actions. The compiler checks files against this table. Tests compare
+//! it with the code that executes the actions, with the JSON Schema and with the manual.
 
 use orc_api::repo_actions::{COMMENT, GET_ISSUE, LAND, MERGE, PLAN, PULL_REQUEST, REVIEW};
 use serde::de::{self, DeserializeOwned, Visitor};
@@ -11,6 +11,8 @@ pub struct BuiltIn {
     /// The first arguments are the required ones.
     pub arguments: &'static [(&'static str, Kind)],
     pub required_count: usize,
+    /// The fields that the output can have.
+    pub outputs: &'static [&'static str],
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,6 +45,7 @@ pub const ALL: &[BuiltIn] = &[
             ("maxBytes", Kind::Count),
         ],
         required_count: 1,
+        outputs: &["status", "headers", "body"],
     },
     BuiltIn {
         name: PULL_REQUEST,
@@ -53,6 +56,7 @@ pub const ALL: &[BuiltIn] = &[
             ("branch", Kind::Text),
         ],
         required_count: 2,
+        outputs: &["number", "url", "branch", "commit", "change"],
     },
     BuiltIn {
         name: MERGE,
@@ -63,6 +67,7 @@ pub const ALL: &[BuiltIn] = &[
             ("checks", Kind::Map),
         ],
         required_count: 1,
+        outputs: &["merged", "commit", "number"],
     },
     BuiltIn {
         name: LAND,
@@ -75,23 +80,45 @@ pub const ALL: &[BuiltIn] = &[
             ("checks", Kind::Map),
         ],
         required_count: 0,
+        outputs: &["done", "merged", "commit", "number", "feedback", "logs", "onto"],
     },
     BuiltIn {
         name: COMMENT,
         arguments: &[("body", Kind::Text), ("issue", Kind::Count), ("pullRequest", Kind::Count)],
         required_count: 1,
+        outputs: &["id"],
     },
     BuiltIn {
         name: REVIEW,
         arguments: &[("summary", Kind::Text), ("blocking", Kind::Boolean), ("comments", Kind::Any)],
         required_count: 1,
+        outputs: &["number", "commit"],
     },
     BuiltIn {
         name: GET_ISSUE,
         arguments: &[("issue", Kind::Count), ("pictures", Kind::Boolean)],
         required_count: 0,
+        outputs: &[
+            "number",
+            "title",
+            "body",
+            "author",
+            "url",
+            "labels",
+            "open",
+            "confidential",
+            "comments",
+            "truncated",
+            "pictures",
+            "pictureNotes",
+        ],
     },
-    BuiltIn { name: PLAN, arguments: &[("tasks", Kind::Any), ("label", Kind::Text)], required_count: 2 },
+    BuiltIn {
+        name: PLAN,
+        arguments: &[("tasks", Kind::Any), ("label", Kind::Text)],
+        required_count: 2,
+        outputs: &["done", "feedback", "onto", "tasks"],
+    },
 ];
 
 /// Whether a handler of the user's own worker executes this action.
@@ -107,6 +134,12 @@ impl BuiltIn {
     pub fn argument_names(&self) -> Vec<&'static str> {
         self.arguments.iter().map(|(name, _)| *name).collect()
     }
+}
+
+/// Whether the table lists each field of this output of the action.
+pub fn lists_output(name: &str, output: &serde_json::Value) -> bool {
+    let listed = BuiltIn::named(name).map_or(&[][..], |action| action.outputs);
+    output.as_object().is_some_and(|fields| fields.keys().all(|field| listed.contains(&field.as_str())))
 }
 
 /// Whether the struct `T` reads exactly the arguments of the action with this name.

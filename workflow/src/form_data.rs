@@ -15,11 +15,20 @@ impl FormSchema {
     /// Returns `None` if the schema is invalid.
     #[must_use]
     pub fn new(schema: &Value) -> Option<FormSchema> {
+        FormSchema::build(schema).ok()
+    }
+
+    /// Says why the schema is invalid.
+    pub(crate) fn mistake(schema: &Value) -> Option<String> {
+        FormSchema::build(schema).err()
+    }
+
+    fn build(schema: &Value) -> Result<FormSchema, String> {
         // Users write these schemas, so use a linear-time regex engine. A backtracking engine could hang on a
         // badly written pattern.
         let options = jsonschema::options().with_pattern_options(PatternOptions::regex());
         let options = options.with_content_media_type("application/json", json_text::is_json);
-        options.build(schema).ok().map(FormSchema)
+        options.build(schema).map(FormSchema).map_err(|error| error.to_string())
     }
 
     /// The pointers begin with `/data`, the field of a decision that holds the data.

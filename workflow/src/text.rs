@@ -7,6 +7,14 @@ use std::{
     sync::atomic::{AtomicBool, Ordering},
 };
 
+/// The first `length_max` characters of a text, followed by `…` if it has more.
+pub(crate) fn shortened(text: &str, length_max: usize) -> String {
+    match text.char_indices().nth(length_max) {
+        Some((end, _)) => format!("{}…", text[..end].trim_end()),
+        None => text.to_owned(),
+    }
+}
+
 /// Bytes that cannot be decoded, with their position.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}, column {column}: {detail}")]

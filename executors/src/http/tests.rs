@@ -191,4 +191,6 @@ async fn gzip_is_unpacked_within_the_size_limit() {
 #[test]
 fn a_request_has_the_arguments_that_the_compiler_checks() {
     assert!(orc_internal::actions::is_read_by::<Request>("http"));
+    let answer = Answer { status: 200, headers: BTreeMap::new(), body: Value::Null };
+    assert!(orc_internal::actions::lists_output("http", &json!(answer)));
 }

@@ -22,7 +22,7 @@ pub(super) fn check(report: &mut Report, step: &Node, action: &str, has_pull_req
     let arguments = given.find(|node| node.value != Value::Null);
     let named = step.get("action").or_else(|| arguments?.get("action"));
     if action == LAND && !has_pull_request && arguments.and_then(|given| given.get("change")).is_none() {
-        report.advise(step, "`repo.land` needs the argument `change`, or the trigger `comment`");
+        report.warn_since_0_4(step, "`repo.land` needs the argument `change`, or the trigger `comment`");
     }
     match (BuiltIn::named(action), named) {
         (Some(action), _) => check_arguments(report, action, arguments.unwrap_or(&step.place())),

@@ -71,7 +71,7 @@ pub(super) fn check_habits(reader: &mut Reader<'_>, step: &Node) {
     if let Some(given) = node.get("if-no-files-found") {
         let warning = "this declares an artifact named `if-no-files-found`: remove it, and write \
                        `NAME: { paths: PATH, optional: true }` if the files may be missing";
-        reader.report.advise(given, warning);
+        reader.report.warn_since_0_4(given, warning);
     }
     let Some(report) = step.get("reports").and_then(|reports| reports.get("junit")?.text()) else { return };
     for entry in node.entries().unwrap_or_default() {

@@ -101,7 +101,7 @@ impl<'f> Bundler<'f> {
         for secrets in self.files.values().filter_map(|file| file.as_ref()?.get("secrets")) {
             add_secrets(root, secrets);
         }
-        let is_on = |strict: &&Node| strict.value == Value::Bool(true);
+        let is_on = |strict: &&Node| strict.value != Value::Bool(false);
         if root.get("strict").is_none() {
             for strict in self.files.values().filter_map(|file| file.as_ref()?.get("strict")).filter(is_on) {
                 report.warn_once(strict, "only the main file decides about `strict`: set it there too");

@@ -273,6 +273,7 @@ pub(super) fn agent(reader: &mut Reader<'_>, node: &Node, defaults: &Defaults<'_
     if let Some(schema) = agent.get("outputSchema").filter(|schema| schema.entries().is_none() && !is_plan) {
         reader.wrong_type(schema, "`outputSchema`", "a JSON Schema, a map, or `plan`");
     }
+    super::agent_warnings::check(&mut reader.report, agent);
     let templated = reader.task_templates(agent);
     let mut json = fields_of(agent);
     json.remove("budget");

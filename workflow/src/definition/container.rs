@@ -112,7 +112,7 @@ fn service(reader: &mut Reader<'_>, node: &Node) -> JsonValue {
     if let Some(env) = node.get("env") {
         reader.task_templates(env);
         if node.get("run").is_some() {
-            super::env::advise_on_values(&mut reader.report, node, &[]);
+            super::env::advise_on_values(reader, node, &[]);
         }
         service["env"] = reader.text_map(node, "env").into_iter().collect();
     }

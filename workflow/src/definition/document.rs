@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use orc_domain::{Definition, DefinitionId, Json, Rules, Text};
+use orc_domain::{Definition, DefinitionId, Json, Text};
 use sha2::{Digest, Sha256};
 
 use super::{
@@ -16,9 +16,10 @@ use super::{
     inputs::InputSchema,
     limits,
     names::{Ids, NameScope},
-    order_warnings, permissions,
+    order_warnings, permissions, placeholders,
     read::Reader,
     step::{Draft, read_steps},
+    strict,
     suggest::did_you_mean,
     title,
     tree::Node,
@@ -68,6 +69,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, root: &Node) -> Result<Compiled, 
     let workflow = read_slug(reader, root, &name);
     let inputs = root.get("inputs").map(|node| InputSchema::read(reader, node)).unwrap_or_default();
     let triggers = triggers::read(reader, root, &inputs, &workflow);
+    reader.null_paths = triggers::null_paths(root, &triggers);
     let secrets = triggers::secrets(reader, root);
     (reader.inputs, reader.secrets) = (inputs.clone(), secrets.clone());
     reader.has_budget = budget::read(reader, root);
@@ -85,6 +87,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, root: &Node) -> Result<Compiled, 
     check_growth(reader, root)?;
     let ids = collect_ids(reader, root, &drafts, &handlers)?;
     limits::warn_of_jobs(&mut reader.report, root, &drafts, timeout);
+    placeholders::check(reader, root);
     let uses = std::mem::take(&mut reader.uses);
     let mut linker = Linker::new(reader, ids);
     let (mut steps, ended) = linker.steps(drafts, mode);
@@ -143,18 +146,11 @@ fn check_fields(reader: &mut Reader<'_>, root: &Node) -> bool {
         return false;
     }
     reader.report.is_of_repository = root.get("checkout").is_some();
-    read_strict(reader, root);
+    strict::read(reader, root);
     reader.uses_pipeline_forms |= PIPELINE_FIELDS.iter().any(|field| root.get(field).is_some());
     let mut known = [&FIELDS[..], &PIPELINE_FIELDS].concat();
     known.sort_unstable();
     reader.fields(root, "a workflow", &known, &[])
-}
-
-fn read_strict(reader: &mut Reader<'_>, root: &Node) {
-    let Some(node) = root.get("strict") else { return };
-    reader.require_rules(node, "`strict`", Rules::V6);
-    reader.is_strict = reader.boolean(root, "strict").unwrap_or(false);
-    reader.report.is_strict = reader.is_strict;
 }
 
 /// Returns the document as canonical JSON. That form is stored and later recompiled, so the size limit applies

@@ -7,6 +7,7 @@ use std::{
 
 use super::{
     error::{Report, code},
+    placeholders::{expression_for, is_capitalized},
     read::Reader,
     shell_text, template,
     tree::Node,
@@ -70,7 +71,7 @@ fn extended_variable<'t>(key: &str, text: &'t str) -> Option<&'t str> {
 }
 
 /// Warns about the known variables that [`check_values`] leaves out. The script may evaluate such a value.
-pub(super) fn advise_on_values(report: &mut Report, parent: &Node, inherited: &[Rc<[(String, String)]>]) {
+pub(super) fn advise_on_values(reader: &mut Reader<'_>, parent: &Node, inherited: &[Rc<[(String, String)]>]) {
     let entries = parent.get("env").and_then(Node::entries).unwrap_or_default();
     if entries
         .iter()
@@ -87,12 +88,20 @@ pub(super) fn advise_on_values(report: &mut Report, parent: &Node, inherited: &[
                 || PREFIXES.iter().any(|prefix| name.starts_with(*prefix))
                 || (FOLDERS.contains(name) && text.contains('/'))
         };
-        if let Some(name) = shell_text::variables(text).find(is_known)
-            && extended_variable(key, text).is_none()
-        {
-            let warning = format!("`${name}` stays text in `env`: {}", export_advice(key, text, name));
-            report.advise(&entry.value, &warning);
-        }
+        let is_meant = |name: &&str| {
+            let is_whole = text.trim_matches(['$', '{', '}']) == *name;
+            (is_whole && is_capitalized(name)) || reader.secrets.iter().any(|secret| secret == name)
+        };
+        let warning = if extended_variable(key, text).is_some() {
+            continue;
+        } else if let Some(name) = shell_text::variables(text).find(is_known) {
+            format!("`${name}` stays text in `env`: {}", export_advice(key, text, name))
+        } else if let Some(name) = shell_text::variables(text).find(is_meant) {
+            format!("`${name}` stays text in `env`: write {}", expression_for(reader, name))
+        } else {
+            continue;
+        };
+        reader.report.advise(&entry.value, &warning);
     }
 }
 
@@ -129,7 +138,7 @@ pub(super) fn advise_on_use(reader: &mut Reader<'_>, node: &Node, name: &str) {
             "`env.{name}` holds a secret, so it is empty in an expression: name the secret itself in the `env`, \
              `with` or `http` of a step, or read `${name}` in a script"
         );
-        reader.report.advise(node, &warning);
+        reader.report.warn_since_0_4(node, &warning);
     }
 }
 

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeSet, fmt};
 
-use super::tree::{Entry, Node, Position};
+use super::{
+    strict::Release,
+    tree::{Entry, Node, Position},
+};
 
 /// The maximum number of errors to report in detail. Further errors are only counted.
 const ERRORS_MAX: usize = 100;
@@ -43,7 +46,7 @@ pub mod code {
     pub const LIMIT: &str = "limit";
     /// An input that the workflow does not declare.
     pub const UNKNOWN_INPUT: &str = "unknown-input";
-    /// A valid but probably unintended value. It is an error only in a file with `strict: true`.
+    /// A valid but probably unintended value. It is an error only in a file with `strict`.
     pub const WARNING: &str = "warning";
 }
 
@@ -165,8 +168,8 @@ pub(super) struct Report {
     pub(super) is_stored: bool,
     /// Whether the document is the file of a repository, in which a risk is an error.
     pub(super) is_of_repository: bool,
-    /// Whether the document has `strict: true`.
-    pub(super) is_strict: bool,
+    /// The release whose checks the document's `strict` enforces.
+    pub(super) strict: Option<Release>,
 }
 
 impl Report {
@@ -210,9 +213,18 @@ impl Report {
     /// Reports a value that is valid but probably unintended, once for each position. In a strict file, this is an
     /// error, so the warning must name a change that removes it.
     ///
-    /// The checks that call this are frozen with the release of `strict`. A later check calls [`Report::advise`].
+    /// The checks that call this are frozen with release 0.3.
     pub(super) fn warn_once(&mut self, node: &Node, warning: &str) {
-        if self.is_strict && !self.is_stored {
+        self.warn_since(Release::V0_3, node, warning);
+    }
+
+    /// Like [`Report::warn_once`], for the checks that release 0.4 has added.
+    pub(super) fn warn_since_0_4(&mut self, node: &Node, warning: &str) {
+        self.warn_since(Release::V0_4, node, warning);
+    }
+
+    fn warn_since(&mut self, release: Release, node: &Node, warning: &str) {
+        if self.strict >= Some(release) && !self.is_stored {
             self.at(node, code::WARNING, warning);
         } else {
             self.advise(node, warning);
@@ -244,7 +256,7 @@ impl Report {
 
     /// Whether the forms that exist for programs, such as bare milliseconds, are probably mistakes here.
     pub(super) fn is_written_by_hand(&self) -> bool {
-        self.is_of_repository || self.is_strict
+        self.is_of_repository || self.strict.is_some()
     }
 
     /// Prepends `prefix` to the JSON pointer of every error.

@@ -329,7 +329,7 @@ pub(super) fn merge_env(
     json: &mut Map<String, JsonValue>,
 ) -> bool {
     let own = reader.environment(node);
-    super::env::advise_on_values(&mut reader.report, node, &defaults.env);
+    super::env::advise_on_values(reader, node, &defaults.env);
     if let Some(env) = node.get("env") {
         reader.task_templates(env);
     }

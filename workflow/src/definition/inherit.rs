@@ -232,7 +232,7 @@ impl<'n> Defaults<'n> {
     pub(super) fn read_env(&mut self, reader: &mut Reader<'_>, parent: &Node) {
         if let Some(env) = parent.get("env") {
             reader.task_templates(env);
-            super::env::advise_on_values(&mut reader.report, parent, &self.env);
+            super::env::advise_on_values(reader, parent, &self.env);
             self.env.push(reader.environment(parent).into());
             self.written_env.push(Rc::new(env.clone()));
         }

@@ -309,7 +309,7 @@ fn read_input(reader: &mut Reader<'_>, name: &str, node: &Node) -> Option<Input>
     if let Some(default) = default.filter(|_| required && reader.report.is_written_by_hand()) {
         let warning =
             "with a `default`, a run can omit this input although it is `required`: remove one of the two";
-        reader.report.advise(default, warning);
+        reader.report.warn_since_0_4(default, warning);
     }
     let input = Input {
         default: default.map(|node| kind.normalize(&node.to_json())),

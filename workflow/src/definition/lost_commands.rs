@@ -174,7 +174,5 @@ fn unclosed_block(commands: &[Command]) -> Option<String> {
 
 /// The beginning of a text, for a warning.
 pub(super) fn quoted(text: &str) -> String {
-    let text = text.trim_end();
-    let kept: String = text.chars().take(QUOTE_LENGTH_MAX).collect();
-    if kept.len() < text.len() { kept + "…" } else { kept }
+    crate::text::shortened(text.trim_end(), QUOTE_LENGTH_MAX)
 }

@@ -4,6 +4,7 @@
 mod action_hints;
 mod action_warnings;
 mod agent;
+mod agent_warnings;
 mod artifacts;
 mod block;
 mod budget;
@@ -41,7 +42,9 @@ mod names;
 mod normalize;
 mod order_warnings;
 pub mod outline;
+mod outputs;
 mod permissions;
+mod placeholders;
 mod publish_warnings;
 mod read;
 pub mod readers;
@@ -49,6 +52,7 @@ pub mod repository;
 mod sandbox;
 mod script;
 mod script_habits;
+mod script_variables;
 mod script_warnings;
 mod selection;
 mod service_warnings;
@@ -58,6 +62,7 @@ mod shell_text;
 mod size;
 mod step;
 mod storable;
+mod strict;
 pub mod suggest;
 mod template;
 #[cfg(test)]
@@ -253,6 +258,10 @@ impl<'c> Compiler<'c> {
             check: self.check_expression,
             inputs: InputSchema::default(),
             uses: Vec::new(),
+            output_uses: Vec::new(),
+            round_uses: Vec::new(),
+            null_paths: Vec::new(),
+            assigned: script_variables::Assigned::default(),
             bound: Vec::new(),
             env: Vec::new(),
             secrets: Vec::new(),

@@ -23,6 +23,15 @@ pub(super) fn check_fields(report: &mut Report, node: &Node, path: &[String]) {
     }
 }
 
+/// Warns about a field that only other triggers than those of the file provide.
+pub(super) fn check_provided(reader: &mut Reader<'_>, used: &Use) {
+    let is_used = |path: &[&str; 2]| used.path.first_chunk::<2>().is_some_and(|start| start == path);
+    if let Some(([root, field], trigger)) = reader.null_paths.iter().find(|(path, _)| is_used(path)) {
+        let warning = format!("`{root}.{field}` is null for all triggers of this file: it needs {trigger}");
+        reader.report.advise(&used.node, &warning);
+    }
+}
+
 /// The built-in name or loop variable that differs from `name` by one slip of the keyboard. A plural is no slip.
 pub(super) fn meant_name(reader: &Reader<'_>, name: &str) -> Option<String> {
     let local = [("repeat", reader.is_in_loop), ("vars", !reader.vars.is_empty())];
@@ -40,7 +49,7 @@ pub(super) fn meant_name(reader: &Reader<'_>, name: &str) -> Option<String> {
 
 /// Checks a name that only an undeclared output or input can provide.
 pub(super) fn check_undeclared(reader: &mut Reader<'_>, used: &Use, ids: &Ids) {
-    let Use { path, node, meant } = used;
+    let Use { path, node, meant, .. } = used;
     let name = &path[0];
     let meant = meant.as_deref().filter(|meant| has_field(reader, meant, path.get(1), ids));
     let warning = if let Some(message) = github::name_message(path) {

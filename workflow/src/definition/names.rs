@@ -18,6 +18,7 @@ use super::{
     block::BlockDraft,
     error::{Report, code},
     name_warnings::{self, Writes},
+    outputs::Output,
     read::Reader,
     repository::{Git, MARKERS},
     step::{Body, Draft},
@@ -37,6 +38,8 @@ pub(super) struct Use {
     pub(super) node: Node,
     /// The name in scope that the first part resembles.
     pub(super) meant: Option<String>,
+    /// The texts that the expression compares the value with.
+    pub(super) compared: Vec<String>,
 }
 
 impl Use {
@@ -228,6 +231,7 @@ pub(super) struct StepNames {
     declared: Vec<String>,
     /// The names of all outputs, or `None` if they are not known in advance.
     outputs: Option<Vec<String>>,
+    output: Output,
     artifacts: Makers,
     /// The ids of the steps inside this step.
     inner: Vec<String>,
@@ -251,6 +255,7 @@ impl StepNames {
             id: step.id.clone(),
             declared: declared_outputs(step),
             outputs,
+            output: Output::of(step),
             artifacts: step.artifacts(),
             inner: inner_steps(step).iter().map(|inner| inner.id.clone()).collect(),
             writes_workspace: inner_steps(step).iter().any(|inner| is_script_in(inner, workspace::DEFAULT))
@@ -348,11 +353,15 @@ impl NameScope<'_> {
     pub(super) fn check(&self, reader: &mut Reader<'_>, uses: &[Use], ids: &Ids) {
         for used in uses {
             let Use { path, node, .. } = used;
+            // A template may also serve a file with other triggers.
+            if !ids.is_template {
+                name_warnings::check_provided(reader, used);
+            }
             match (path[0].as_str(), path.get(1)) {
                 ("inputs", Some(name)) => check_input(reader, node, name),
                 ("steps", Some(id)) => {
                     if self.check_step(&mut reader.report, node, "the expression", id, ids) {
-                        self.check_field(&mut reader.report, node, path);
+                        self.check_field(&mut reader.report, used);
                         self.check_written(&mut reader.report, used, uses);
                     }
                 }
@@ -468,7 +477,8 @@ impl NameScope<'_> {
 
     /// Reports unknown step fields, such as `steps.ID.output`. If the step declares its outputs, references
     /// to undeclared outputs are reported too.
-    fn check_field(&self, report: &mut Report, node: &Node, path: &[String]) {
+    fn check_field(&self, report: &mut Report, used: &Use) {
+        let Use { path, node, .. } = used;
         let (id, Some(field)) = (&path[1], path.get(2)) else { return };
         if !STEP_FIELDS.contains(&field.as_str()) {
             let is_of_github = matches!(field.as_str(), "outcome" | "result");
@@ -484,13 +494,15 @@ impl NameScope<'_> {
             return report.at_unless_stored(node, code::UNKNOWN_NAME, message);
         }
         name_warnings::check_fields(report, node, path);
-        let Some(StepNames { declared, .. }) = self.step(id) else { return };
-        let Some(name) = path.get(3).filter(|_| field == "outputs" && !declared.is_empty()) else { return };
-        if !declared.contains(name) {
+        let Some(StepNames { declared, output, .. }) = self.step(id).filter(|_| field == "outputs") else {
+            return;
+        };
+        if let Some(name) = path.get(3).filter(|name| !declared.is_empty() && !declared.contains(name)) {
             let suggestion = did_you_mean(name, declared.iter().map(String::as_str));
             let message = format!("step `{id}` declares no output `{name}`{suggestion}");
-            report.at_unless_stored(node, code::UNKNOWN_NAME, message);
+            return report.at_unless_stored(node, code::UNKNOWN_NAME, message);
         }
+        output.check(report, used, 3);
     }
 
     /// Warns about an `if` that fails when a script has not written an output. `uses` are those of the same step.

@@ -22,6 +22,9 @@ const PAYLOADS: [&str; 8] = ["inputs", "outputs", "with", "config", "body", "pay
 
 pub(super) fn normalize(root: &mut Node) {
     super::repository::normalize(root);
+    if let Some(release) = root.get_mut("strict").filter(|node| matches!(node.value, Value::Number(_))) {
+        as_written(release);
+    }
     let templates = root.get("templates").cloned();
     let is_of_repository = root.get("checkout").is_some();
     normalize_piece(root, templates.as_ref(), is_of_repository);

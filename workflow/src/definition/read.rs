@@ -16,6 +16,7 @@ use super::{
     matrix::Axis,
     name_warnings,
     names::Use,
+    script_variables::Assigned,
     suggest::did_you_mean,
     template,
     tree::{Entry, Node, Value},
@@ -66,6 +67,14 @@ pub(super) struct Reader<'c> {
     pub(super) inputs: InputSchema,
     /// The names collected from expressions so far. The list is cleared for each step.
     pub(super) uses: Vec<Use>,
+    /// The paths below `output`, which the step checks when its body is known.
+    pub(super) output_uses: Vec<Use>,
+    /// The paths below `repeat.previous`, which the nearest loop checks.
+    pub(super) round_uses: Vec<Use>,
+    /// The paths that none of the file's triggers provides, each with the trigger that would.
+    pub(super) null_paths: Vec<([&'static str; 2], &'static str)>,
+    /// The variables of the scripts that have been read.
+    pub(super) assigned: Assigned,
     /// The local variables in scope, such as the item of a `foreach` or the `output` of a step.
     pub(super) bound: Vec<Text>,
     /// Names of the entries in the `env` of the workflow and of each enclosing template.
@@ -98,7 +107,7 @@ pub(super) struct Reader<'c> {
     pub(super) marks: Mark,
     pub(super) expansion: Expansion,
     pub(super) growth: Growth,
-    /// Whether the document has `strict: true`.
+    /// Whether the document has `strict`, with any release.
     pub(super) is_strict: bool,
     /// Whether the document has the trigger `review` or `comment`.
     pub(super) forces_sandbox: bool,
@@ -604,9 +613,11 @@ impl Reader<'_> {
                 if let Some(path) = paths.iter().find(|path| path[0] == "secrets") {
                     self.check_secret(node, text, path.get(1), secrets);
                 }
-                self.lint(node, text);
+                let comparisons = self.lint(node, text);
                 for path in paths {
-                    self.add_use(node, path);
+                    let compared = comparisons.iter().filter(|(other, _)| *other == path);
+                    let compared = compared.map(|(_, text)| text.clone()).collect();
+                    self.add_use(Use { path, node: node.place(), meant: None, compared });
                 }
                 true
             }
@@ -626,7 +637,8 @@ impl Reader<'_> {
         }
     }
 
-    fn lint(&mut self, node: &Node, text: &str) {
+    /// Returns the comparisons that only the outputs of steps can decide.
+    fn lint(&mut self, node: &Node, text: &str) -> Vec<(Vec<String>, String)> {
         let choices = |path: &[String]| match path {
             [root, name] if root == "inputs" => self.inputs.text_choices(name),
             [root, name] if root == super::matrix::NAME => {
@@ -640,31 +652,37 @@ impl Reader<'_> {
             choices: &choices,
             is_defaulted: &is_defaulted,
         };
-        let (warnings, guesses) = lint::warnings(text, &around);
+        let lint::Findings { warnings, guesses, comparisons } = lint::findings(text, &around);
         for warning in warnings {
             self.report.warn_once(node, &warning);
         }
         for guess in guesses {
             self.report.advise(node, &guess);
         }
+        comparisons
     }
 
-    fn add_use(&mut self, node: &Node, path: Vec<String>) {
+    fn add_use(&mut self, used: Use) {
+        let Use { path, node, .. } = &used;
         if self.bound.iter().any(|name| **name == *path[0]) {
             let names: Vec<&str> = self.matrix.iter().flatten().map(|axis| axis.name.as_str()).collect();
             let is_matrix = path[0] == super::matrix::NAME && !names.is_empty();
             if let Some(name) = path.get(1).filter(|name| is_matrix && !names.contains(&name.as_str())) {
                 let suggestion = did_you_mean(name, names);
                 self.report.at(node, code::UNKNOWN_NAME, format!("the matrix has no `{name}`{suggestion}"));
+            } else if path[0] == "output" {
+                self.output_uses.push(used);
             }
             return;
         }
         if !self.is_in_loop || path[0] != "repeat" {
             let meant = name_warnings::meant_name(self, &path[0]);
-            self.uses.push(Use { path, node: node.place(), meant });
+            self.uses.push(Use { meant, ..used });
         } else if let Some(field) = path.get(1).filter(|field| !names_of(&REPEAT).contains(&field.as_str())) {
             let message = format!("`repeat` has `index` and `previous`, but no `{field}`");
             self.report.at(node, code::UNKNOWN_NAME, message);
+        } else if path.get(1).is_some_and(|field| field == "previous") {
+            self.round_uses.push(used);
         }
     }
 

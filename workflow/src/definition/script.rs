@@ -104,9 +104,7 @@ pub(super) fn title(script: &str) -> Option<String> {
     let is_command = |line: &&str| !line.is_empty() && !line.starts_with('#') && !line.starts_with("set -");
     let line = script.lines().map(str::trim).find(is_command).filter(|line| !template::has_any(line))?;
     let line = line.replace(char::is_control, " ");
-    let kept: String = line.chars().take(TITLE_LENGTH_MAX).collect();
-    let mark = if kept.len() < line.len() { "…" } else { "" };
-    Some(format!("{}{mark}", kept.trim())).filter(|title| !title.is_empty())
+    Some(crate::text::shortened(line.trim(), TITLE_LENGTH_MAX)).filter(|title| !title.is_empty())
 }
 
 /// Tools behave differently under `CI=true`. The compiler sets it, so stored versions keep their behaviour.

@@ -52,12 +52,9 @@ pub(super) fn check(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) {
     let chosen = chosen.or_else(|| first_line(script));
     // The caller of an unused template may choose a shell and set variables.
     let knows_caller = !reader.expansion.is_trial;
-    let usual = if reader.report.is_of_repository || reader.report.is_strict || !knows_caller {
-        "bash"
-    } else {
-        "sh"
-    };
-    let shell = chosen.or(own.script.get("shell").map(|shell| &**shell)).map_or(usual, program_of);
+    let usual = if reader.report.is_written_by_hand() || !knows_caller { "bash" } else { "sh" };
+    let line = chosen.or(own.script.get("shell").map(|shell| &**shell));
+    let shell = line.map_or(usual, program_of);
     if !matches!(shell, "sh" | "dash" | "bash") {
         return;
     }
@@ -92,17 +89,19 @@ pub(super) fn check(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) {
             reader.report.warn_once(node, &warning);
         }
     }
-    let is_default = chosen.is_none() && !own.script.contains_key("shell") && knows_caller;
-    if is_default
+    if line.is_none()
+        && knows_caller
         && (reader.prefers_bash || reader.is_strict)
         && let Some(warning) = super::dash_habits::warning(script, reader.is_strict)
     {
         reader.report.advise(node, &warning);
     }
+    let is_covered = |name: &str| is_set(name) || VARIABLES.iter().any(|(known, _)| *known == name);
+    super::script_variables::check(reader, node, &text, is_covered);
     super::publish_warnings::check(&mut reader.report, node, &text, own, is_set);
-    let line = chosen.or(own.script.get("shell").map(|shell| &**shell)).unwrap_or_default();
+    let line = line.unwrap_or_default();
     let lost = lost_commands::warnings(node, &text).into_iter().chain(lost_failures::warning(&text, line));
-    lost.for_each(|warning| reader.report.advise(node, &warning));
+    lost.for_each(|warning| reader.report.warn_since_0_4(node, &warning));
     advise_on_processes(reader, node, &text, line);
     advise_on_tools(reader, node, &text);
 }
@@ -117,7 +116,7 @@ fn advise_on_processes(reader: &mut Reader<'_>, node: &Node, text: &ShellText, s
     if traces_mask(text, shell) {
         let warning = "the shell's trace prints a value before `::add-mask::` hides it: write `set +x` before the \
                        command that obtains the value";
-        reader.report.advise(node, warning);
+        reader.report.warn_since_0_4(node, warning);
     }
 }
 

@@ -16,6 +16,7 @@ use super::{
     inherit::{Defaults, passed_names},
     limits::{LANDING_TIMEOUT, is_landing},
     names::Use,
+    outputs::Output,
     read::Reader,
     setup::Setup,
     tree::{Node, Value},
@@ -241,6 +242,7 @@ pub(super) fn read_step<'n>(
     let mut draft = Draft::new(node, id, name, read_options(reader, node, form, defaults));
     (draft.needs, draft.has_needs, draft.only_if) = (needs, node.get("needs").is_some(), only_if.step);
     draft.outputs = read_outputs(reader, node);
+    let output_uses = std::mem::take(&mut reader.output_uses);
     if for_each.is_none() {
         keep_reports(node, &mut draft.outputs);
     }
@@ -266,6 +268,10 @@ pub(super) fn read_step<'n>(
     }
     reader.growth.add_condition(&draft);
     keep_artifacts(reader, &mut draft, form);
+    if !output_uses.is_empty() {
+        let output = Output::of_work(&draft);
+        output_uses.iter().for_each(|used| output.check(&mut reader.report, used, 1));
+    }
     Some(draft)
 }
 
@@ -273,6 +279,7 @@ pub(super) fn read_step<'n>(
 fn read_work<'n>(reader: &mut Reader<'_>, draft: &mut Draft<'n>, form: Form, defaults: &Defaults<'n>) {
     let mark = *draft.mark.insert(reader.next_mark());
     reader.expansion.steps += 1;
+    let round_uses_start = reader.round_uses.len();
     let own = reader.in_loop(draft.node.get("repeat").is_some(), |reader| {
         let mut own = defaults.of_step(reader, draft.node, &draft.id, mark);
         if form.holds_steps() {
@@ -289,7 +296,25 @@ fn read_work<'n>(reader: &mut Reader<'_>, draft: &mut Draft<'n>, form: Form, def
     });
     reader.growth.add_options(&draft.options);
     block::control(reader, draft, form, &own);
+    if draft.node.get("repeat").is_some() {
+        check_round(reader, draft, round_uses_start);
+    }
     super::environment::wrap(reader, draft);
+}
+
+/// Checks the paths into the result of a round: `output` in `until`, and `repeat.previous` from this position on.
+fn check_round(reader: &mut Reader<'_>, draft: &Draft<'_>, round_uses_start: usize) {
+    let output = Output::of_work(draft);
+    for used in std::mem::take(&mut reader.output_uses) {
+        output.check(&mut reader.report, &used, 1);
+    }
+    // The group is chosen before the first round, so its expressions belong to an enclosing loop.
+    let group = format!("{}/concurrency", draft.node.pointer);
+    for used in
+        reader.round_uses.extract_if(round_uses_start.., |used| !used.node.pointer.starts_with(&group))
+    {
+        output.check(&mut reader.report, &used, 2);
+    }
 }
 
 fn keep_artifacts(reader: &mut Reader<'_>, draft: &mut Draft<'_>, form: Form) {

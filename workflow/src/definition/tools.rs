@@ -94,7 +94,7 @@ pub(super) fn of_task(
             "this output is not cached, because a new release can match {name} {version}: give `tools` a version with \
              three numbers"
         );
-        reader.report.advise(cache, &warning);
+        reader.report.warn_since_0_4(cache, &warning);
     }
     let tools: JsonValue = own.tools.iter().map(|(name, version)| (*name, version.to_string())).collect();
     reader.growth.add("tools", stored_bytes(&tools));

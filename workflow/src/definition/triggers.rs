@@ -132,6 +132,27 @@ pub struct EndTrigger {
     pub on: Vec<Conclusion>,
 }
 
+/// The paths that are null for each trigger of the file, each with the trigger that would provide it.
+pub(super) fn null_paths(root: &Node, triggers: &Triggers) -> Vec<([&'static str; 2], &'static str)> {
+    let is_of_repository = root.get("checkout").is_some();
+    // Another workflow may call this one, and pass its own trigger on.
+    if !is_of_repository && root.get("triggers").is_none() {
+        return Vec::new();
+    }
+    let has_hook = !triggers.webhooks.is_empty();
+    let takes_tags = triggers.push.as_ref().is_none_or(ChangeTrigger::takes_tags);
+    let paths = [
+        (["trigger", "issue"], triggers.issue_label.is_some(), "the trigger `issue`"),
+        (["trigger", "failure"], triggers.failed_file.is_some(), "the trigger `failure`"),
+        (["trigger", "comment"], triggers.command.is_some(), "the trigger `comment`"),
+        (["trigger", "body"], has_hook, "the trigger `webhook`"),
+        (["trigger", "headers"], has_hook, "the trigger `webhook`"),
+        (["trigger", "outputs"], !triggers.ends.is_empty(), "the trigger `workflow`"),
+        (["git", "tag"], takes_tags, "`tags` beside the `branches` of `push`"),
+    ];
+    paths.into_iter().filter(|(_, is_given, _)| !is_given).map(|(path, _, trigger)| (path, trigger)).collect()
+}
+
 /// Reads a workflow's triggers. `own` is the id of that workflow.
 pub(super) fn read(reader: &mut Reader<'_>, root: &Node, inputs: &InputSchema, own: &str) -> Triggers {
     let mut triggers = Triggers::default();

@@ -125,6 +125,9 @@ pub(super) fn approval(reader: &mut Reader<'_>, node: &Node, options: &mut Optio
         if let Some(form) = approval.get("form").filter(|form| form.entries().is_none()) {
             reader.wrong_type(form, "`form`", "a JSON Schema, a map");
         }
+        if let Some(form) = approval.get("form") {
+            super::agent_warnings::check_schema(&mut reader.report, form, "form");
+        }
         for key in ["prompt", "form", "subject"] {
             let Some(given) = approval.get(key) else { continue };
             templated |= reader.templates(given);

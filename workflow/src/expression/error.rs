@@ -122,10 +122,7 @@ const SHOWN_MAX: usize = 200;
 
 /// Truncates text for use in an error message.
 pub(super) fn truncated(text: &str) -> String {
-    if text.chars().count() <= SHOWN_MAX {
-        return text.to_owned();
-    }
-    text.chars().take(SHOWN_MAX).chain("…".chars()).collect()
+    crate::text::shortened(text, SHOWN_MAX)
 }
 
 /// Only the run shows which outputs a script writes. A script is recognized by its `exitCode`.

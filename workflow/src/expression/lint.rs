@@ -26,15 +26,23 @@ pub(crate) struct Surroundings<'c> {
 /// An expression without any of these has nothing to check, and parsing is slow.
 const SIGNS: [&str; 8] = ["==", "!", "in ", "in[", "(", "||", "&&", "?"];
 
-/// Returns the warnings, and the guesses that leave a strict file valid.
-pub(crate) fn warnings(expression: &str, around: &Surroundings<'_>) -> (Vec<String>, Vec<String>) {
-    let mut lint = Lint { around, bound: Vec::new(), found: Vec::new(), guesses: Vec::new() };
+#[derive(Default)]
+pub(crate) struct Findings {
+    pub(crate) warnings: Vec<String>,
+    /// The warnings that leave a strict file valid.
+    pub(crate) guesses: Vec<String>,
+    /// Each path with unknown values that is compared with a text.
+    pub(crate) comparisons: Vec<(Vec<String>, String)>,
+}
+
+pub(crate) fn findings(expression: &str, around: &Surroundings<'_>) -> Findings {
+    let mut lint = Lint { around, bound: Vec::new(), found: Findings::default() };
     if SIGNS.iter().any(|sign| expression.contains(sign))
         && let Ok((parsed, _)) = Program::parse(expression)
     {
         lint.visit(&parsed);
     }
-    (lint.found, lint.guesses)
+    lint.found
 }
 
 /// Warns about a whole condition such as `git.tag`.
@@ -77,8 +85,7 @@ struct Lint<'l> {
     around: &'l Surroundings<'l>,
     /// Variables of the enclosing comprehensions.
     bound: Vec<String>,
-    found: Vec<String>,
-    guesses: Vec<String>,
+    found: Findings,
 }
 
 impl Lint<'_> {
@@ -121,7 +128,7 @@ impl Lint<'_> {
             && let Err(unknown) = shape_of(&path.names)
             && unknown.index + 1 == path.names.len()
         {
-            self.found.push(unknown.message);
+            self.found.warnings.push(unknown.message);
         }
     }
 
@@ -141,7 +148,7 @@ impl Lint<'_> {
             ) if !matches!(last, LiteralValue::Boolean(_)) => {
                 let warning = "`||` and `&&` take only booleans, and cannot choose a value: write \
                                `CONDITION ? a : b`, as in `git.tag != null ? git.tag : 'latest'`";
-                self.found.push(warning.to_owned());
+                self.found.warnings.push(warning.to_owned());
             }
             (operators::LOGICAL_OR | operators::LOGICAL_AND | operators::LOGICAL_NOT, _, operands) => {
                 operands.iter().for_each(|operand| self.check_boolean(operand));
@@ -151,7 +158,7 @@ impl Lint<'_> {
                 if let (Some(path), Some(start)) = (self.data(text), quoted(start))
                     && matches!(shape(&path.names, self.around.has_git), Shape::GitRef)
                 {
-                    self.found.extend(full_ref_warning(&path.names.join("."), start));
+                    self.found.warnings.extend(full_ref_warning(&path.names.join("."), start));
                 }
             }
             _ => self.check_form(call),
@@ -163,7 +170,7 @@ impl Lint<'_> {
         let used = if call.target.is_some() { Form::Method(count) } else { Form::Plain(count) };
         if let Some(forms) = forms_of(name).filter(|forms| !forms.contains(&used)) {
             let right = forms[0].written(name, ["a", "b"]);
-            self.found.push(format!("this call of `{name}` fails: write `{right}`"));
+            self.found.warnings.push(format!("this call of `{name}` fails: write `{right}`"));
         }
     }
 
@@ -174,7 +181,7 @@ impl Lint<'_> {
             && root == "inputs"
             && (self.around.is_defaulted)(name)
         {
-            self.guesses.push(format!(
+            self.found.guesses.push(format!(
                 "a run without `inputs.{name}` gets its `default` and not null, also from a push or a schedule: \
                  remove the comparison or the `default`, or give the entry of `cron` its own `inputs`"
             ));
@@ -187,14 +194,15 @@ impl Lint<'_> {
             Shape::OneOf(values) => Some(values.iter().copied().map(str::to_owned).collect()),
             Shape::GitRef if text.contains('*') => {
                 let warning = format!("`{name}` is not compared with a pattern: use `{name}.startsWith(…)`");
-                return self.found.push(warning);
+                return self.found.warnings.push(warning);
             }
-            Shape::GitRef => return self.found.extend(full_ref_warning(&name, text)),
+            Shape::GitRef => return self.found.warnings.extend(full_ref_warning(&name, text)),
             _ => (self.around.choices)(&names),
         };
-        if let Some(values) = values.filter(|values| !values.iter().any(|value| value == text)) {
+        let Some(values) = values else { return self.found.comparisons.push((names, text.to_owned())) };
+        if !values.iter().any(|value| value == text) {
             let (text, values) = (truncated(text), truncated(&values.join(", ")));
-            self.found.push(format!("`{name}` is never `{text}`: its values are {values}"));
+            self.found.warnings.push(format!("`{name}` is never `{text}`: its values are {values}"));
         }
     }
 
@@ -202,7 +210,7 @@ impl Lint<'_> {
         if let Some(path) = self.data(operand).filter(|path| !path.in_has)
             && is_no_boolean(shape(&path.names, self.around.has_git))
         {
-            self.found.push(compare_it(&path.names.join(".")));
+            self.found.warnings.push(compare_it(&path.names.join(".")));
         }
     }
 

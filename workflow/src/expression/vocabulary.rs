@@ -90,14 +90,9 @@ pub(crate) const GIT: [Field; 13] = [
     ("changed", Free),
 ];
 
-const EVENT: Shape = Fields(&[
-    ("seq", Scalar),
-    ("rev", Scalar),
-    ("type", Scalar),
-    ("at", Scalar),
-    ("subject", Free),
-    ("data", Free),
-]);
+pub(crate) const EVENT_FIELDS: [Field; 6] =
+    [("seq", Scalar), ("rev", Scalar), ("type", Scalar), ("at", Scalar), ("subject", Free), ("data", Free)];
+const EVENT: Shape = Fields(&EVENT_FIELDS);
 
 const ISSUE: Shape = Fields(&[
     ("number", Scalar),

@@ -54,6 +54,10 @@ impl Triggers {
 }
 
 impl ChangeTrigger {
+    pub(in crate::definition) fn takes_tags(&self) -> bool {
+        self.tags.is_some() || self.branches.is_none()
+    }
+
     pub fn has_paths(&self) -> bool {
         self.paths.is_some()
     }
@@ -110,7 +114,7 @@ pub(in crate::definition) fn read(reader: &mut Reader<'_>, root: &Node, triggers
         if let Some(inputs) = root.get("inputs").filter(has_entries) {
             let warning = "a file without `triggers` runs for every push and pull request: write `triggers: {}` \
                            to start it only by hand, or list its triggers";
-            reader.report.advise(inputs, warning);
+            reader.report.warn_since_0_4(inputs, warning);
         }
         (triggers.push, triggers.pull_request) =
             (Some(ChangeTrigger::default()), Some(ChangeTrigger::default()));
@@ -199,6 +203,7 @@ fn read_patterns(reader: &mut Reader<'_>, trigger: &Node, field: &str) -> Option
         let (pattern, selects) = (text.strip_prefix('!').unwrap_or(text), !text.starts_with('!'));
         match glob(pattern) {
             Ok(own) => {
+                warn_of_other_syntax(reader, item, pattern, field);
                 // The name of a folder includes its files. A wildcard at the end stays within its folder.
                 let is_name = field == "paths"
                     && !pattern.rsplit('/').next().is_some_and(|last| last.contains(['*', '?']));
@@ -211,6 +216,29 @@ fn read_patterns(reader: &mut Reader<'_>, trigger: &Node, field: &str) -> Option
         }
     }
     Some(Patterns(patterns))
+}
+
+/// Warns about a regular expression or a list in the place of a pattern. Where Git allows no such name, it is a fact.
+fn warn_of_other_syntax(reader: &mut Reader<'_>, node: &Node, pattern: &str, field: &str) {
+    let is_ref = field != "paths";
+    let is_regex = pattern.starts_with('^')
+        || pattern.contains("\\d")
+        || (is_ref && format!("/{pattern}").contains("/.*"));
+    let is_list = !pattern.contains('{') && (pattern.contains(", ") || (is_ref && pattern.contains(' ')));
+    let warning = if is_regex || pattern.ends_with('$') || pattern.contains('|') {
+        format!(
+            "`{pattern}` is read as a pattern, not as a regular expression: write `*` for any text, and `{{a,b}}` for a choice"
+        )
+    } else if is_list || (pattern.contains(',') && !pattern.contains('{')) {
+        format!("`{pattern}` is one pattern: for several, write a list, as in `{field}: [a, b]`")
+    } else {
+        return;
+    };
+    if is_ref && (is_regex || is_list) {
+        reader.report.warn_since_0_4(node, &warning);
+    } else {
+        reader.report.advise(node, &warning);
+    }
 }
 
 /// Also refuses the patterns that would silently match less than their author expects.

@@ -104,7 +104,7 @@ fn a_script_that_expects_github_names_the_counterpart() {
             ("git fetch \"$URL\" main; echo git fetch", ""),
             ("git remote set-url origin \"$URL\" && git fetch origin", ""),
             ("pip install tox tox-gh-actions", "`tox -e py`"),
-            ("# $GITHUB_SHA\necho '$GITHUB_SHA' \\$GITHUB_SHA ${GITHUB_SHA:-none} $GITHUB_TOKEN", ""),
+            ("# $GITHUB_SHA\necho '$GITHUB_SHA' \\$GITHUB_SHA ${GITHUB_SHA:-none} ${GITHUB_TOKEN:?}", ""),
             ("GITHUB_SHA=1; echo $GITHUB_SHA", ""),
             ("cat <<'END'\n$GITHUB_SHA &\nEND", ""),
             ("echo ::group::a; [[ -f a ]]", ""),

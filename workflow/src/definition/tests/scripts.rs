@@ -136,11 +136,11 @@ fn a_script_of_a_repository_runs_in_bash_and_keeps_the_result_of_dash() {
 fn a_script_for_dash_stays_in_sh_or_gets_a_warning() {
     for (script, is_in_bash, warning) in [
         ("UID=$(id -u) docker compose up", false, ""),
-        ("export A=$(id -g) GROUPS=a", false, ""),
+        ("export A=$(id -g) GROUPS=a; id", false, ""),
         ("while read -r NAME UID; do :; done", false, ""),
         (r#"echo "\33[1m" '\u00e9'"#, false, ""),
         ("aws --query [].{a:a,b:b} | grep -E [0-9]{1,3}", false, ""),
-        ("A=1 docker build --build-arg UID=$(id -u) .; export UID", true, ""),
+        ("A=1 docker build --build-arg UID=$(id -u) .; export UID; id", true, ""),
         (r"echo $A | sed 's/(a)/\1/'; echo -e '\x41' '{a,b}' ${A:-a,b}", true, ""),
         ("[[ -f a ]]; mkdir {a,b}", true, ""),
         ("mkdir {a,b}", true, "Bash expands `{a,b}`"),

@@ -9,6 +9,8 @@ use crate::definition::repository::Files;
 
 /// The calls of `warn_once` and `warn_of_risk` in the release of `strict`. Never raise this number.
 const STRICT_CHECKS_MAX: usize = 40;
+/// The calls of `warn_since_0_4`. Never raise this number after that release.
+const CHECKS_OF_0_4_MAX: usize = 15;
 const TWICE: &str = "name: W\nsteps:\n- { run: x, env: { A-B: 1 } }\n- { run: x, env: { A-B: 2 } }\n";
 const DROPS: &str = "a shell drops `A-B`: name variables by letters, digits and `_`, no digit first";
 
@@ -44,6 +46,29 @@ fn strict_and_a_computed_matrix_wait_until_every_node_can_read_them() {
 }
 
 #[test]
+fn a_release_enforces_the_checks_up_to_it() {
+    let config = ClusterConfig::default();
+    let text = |strict: &str| workflow(&format!("- run: \"make && echo ok\\nls\"\nstrict: {strict}"));
+    for strict in ["true", "0.3", "'0.3.0'"] {
+        assert_eq!(compiled(&text(strict)).warnings.len(), 1, "{strict}");
+        assert!(compile(&format!("{TWICE}strict: {strict}")).is_err(), "{strict}");
+    }
+    for strict in ["0.4", "'0.4'", "0.4.2"] {
+        assert!(compile(&text(strict)).unwrap_err().render("a").contains("`&&` follows it"), "{strict}");
+        assert!(compile(&format!("{TWICE}strict: {strict}")).is_err(), "{strict}");
+        assert_eq!(Compiler::new(&config).stored(&text(strict)).unwrap().warnings.len(), 1);
+    }
+    for strict in ["0.40", "0.5", "1", "latest", "0.4.x"] {
+        assert!(
+            compile(&text(strict)).unwrap_err().to_string().contains("knows \"0.3\" and \"0.4\""),
+            "{strict}"
+        );
+    }
+    let errors = Compiler::new(&config).under(Rules::V6).text(&text("0.3")).unwrap_err();
+    assert!(errors.to_string().contains("orc cluster upgrade"), "{errors}");
+}
+
+#[test]
 fn the_main_file_decides_for_the_files_that_it_uses() {
     let with = |top: &str, used: &str| {
         let main = format!("name: CI\n{top}\nsteps: [{{ uses: ./b.yaml }}]");
@@ -73,35 +98,37 @@ fn a_strict_step_with_a_report_needs_a_worker_that_fails_it() {
 
 #[test]
 fn no_check_joins_those_that_make_a_strict_file_invalid() {
-    fn count(path: &Path) -> usize {
+    fn count(path: &Path, call: &str) -> usize {
         if path.ends_with("tests") {
             return 0;
         }
         if path.is_dir() {
-            return std::fs::read_dir(path).unwrap().map(|entry| count(&entry.unwrap().path())).sum();
+            return std::fs::read_dir(path).unwrap().map(|entry| count(&entry.unwrap().path(), call)).sum();
         }
         let text = std::fs::read_to_string(path).unwrap_or_default();
-        text.matches(".warn_once(").count() + text.matches(".warn_of_risk(").count()
+        text.matches(call).count()
     }
-    let calls = count(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
-    assert!(
-        (20..=STRICT_CHECKS_MAX).contains(&calls),
-        "{calls} calls: a new check must use `Report::advise`"
-    );
+    let count = |call: &str| count(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), call);
+    for (calls, calls_max) in [
+        (count(".warn_once(") + count(".warn_of_risk("), STRICT_CHECKS_MAX),
+        (count(".warn_since_0_4("), CHECKS_OF_0_4_MAX),
+    ] {
+        assert!((10..=calls_max).contains(&calls), "{calls} calls: a new check must use `Report::advise`");
+    }
 }
 
 #[test]
 fn a_guess_about_the_intention_is_no_error_in_a_strict_file() {
     for steps in [
         "- { action: repo.commit }",
-        "- { run: 'set -x; echo ::add-mask::$A' }",
+        "- { run: 'echo $CI_COMMIT_SHA' }",
         "- { run: x, if: inputs.a != null }\ntriggers: {}\ninputs: { a: { type: string, default: b } }",
         "- { run: \"./load &\\nsleep 60\" }",
         "- { run: set -o pipefail, shell: sh, image: alpine }",
         "- { run: echo A=2 >> $ORC_ENV }\n- { run: x, if: env.A == '1' }\nenv: { A: '1' }",
         "- { stop: { as: completed, outputs: { file: inputs.txt } } }",
     ] {
-        let warnings = compiled(&format!("{}\nstrict: true\ncheckout: true", workflow(steps))).warnings;
+        let warnings = compiled(&format!("{}\nstrict: 0.4\ncheckout: true", workflow(steps))).warnings;
         assert_eq!(warnings.len(), 1, "{steps}: {warnings:?}");
     }
 }
