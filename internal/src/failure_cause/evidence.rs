@@ -192,7 +192,8 @@ pub(super) fn looks_like_error(text: &str) -> bool {
 /// result.
 pub(super) fn is_passed_test(text: &str) -> bool {
     let text = text.trim_ascii();
-    let starts = ["ok ", "✔ ", "✓ ", "√ ", "PASS", "--- PASS", "--- SKIP", "=== RUN", "# Subtest: "];
+    let starts =
+        ["ok ", "✔ ", "✓ ", "√ ", "PASS", "--- PASS", "--- SKIP", "=== RUN", "# Subtest: ", "(pass) "];
     starts.iter().any(|start| text.starts_with(start))
         || ["---", "..."].contains(&text)
         || text.starts_with("duration_ms: ")

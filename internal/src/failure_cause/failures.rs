@@ -28,6 +28,8 @@ pub(super) enum Format {
     /// The output of a Go test that is still running, and may pass.
     GoRunning,
     Ctest,
+    /// Like `Plain`, but a quote of the source comes first.
+    Rspec,
 }
 
 #[derive(Debug)]
@@ -50,7 +52,7 @@ impl Report {
             message: String::new(),
             message_line: None,
             lines: vec![quote(number, heading)],
-            awaits_message: matches!(format, Format::Plain | Format::Mocha | Format::Ctest),
+            awaits_message: matches!(format, Format::Plain | Format::Mocha | Format::Ctest | Format::Rspec),
         }
     }
 
@@ -66,7 +68,7 @@ impl Report {
         if self.lines.len() < REPORT_LINES_MAX {
             self.lines.push(quote(number, line));
         }
-        if text.is_empty() {
+        if text.is_empty() || (self.format == Format::Rspec && text.starts_with("Failure/Error:")) {
             return;
         }
         // Mocha prints each suite and the test on a line of its own, each time two columns deeper.

@@ -6,6 +6,7 @@
 //! both.
 
 use super::FailedTest;
+use super::evidence::QUOTE_BYTES_MAX;
 use super::failures::{Failures, Format, Report, go_log};
 use super::lines::{Line, clipped};
 
@@ -22,6 +23,8 @@ enum Section {
     CargoDetails,
     /// nextest quotes Cargo's lines for each try, also for a test that passes later.
     Nextest,
+    Rspec,
+    Phpunit,
 }
 
 #[derive(Debug, Default)]
@@ -31,10 +34,16 @@ pub(super) struct Runners {
     section: Section,
     /// TAP is no section, because the output of the tests, in any format, can stand between its lines.
     has_tap: bool,
+    /// The same holds for Bun.
+    has_bun: bool,
     /// The Go test that prints the current output.
     go_test: String,
     /// The latest line `test at FILE` of Node, or line of `=` of unittest.
     lead_number: u64,
+    /// The latest line `Failure:` or `Error:` of Minitest.
+    minitest_lead_number: u64,
+    /// The error that Bun has printed since the last result.
+    bun_error: Option<Line>,
 }
 
 #[derive(Clone, Copy)]
@@ -66,7 +75,10 @@ impl Runners {
             .or_else(|| self.mocha(input))
             .or_else(|| self.pytest(input))
             .or_else(|| self.cargo(input))
-            .or_else(|| self.ctest(input));
+            .or_else(|| self.ctest(input))
+            .or_else(|| self.bun(input))
+            .or_else(|| self.rspec_or_phpunit(input))
+            .or_else(|| self.minitest(input));
         if let (None, Some(report)) = (used, &mut self.open) {
             report.read(number, line);
         }
@@ -303,6 +315,66 @@ impl Runners {
             self.begin(Format::Ctest, name, input);
         }
         Some(())
+    }
+
+    /// Bun prints an error before the name of its test.
+    fn bun(&mut self, input @ Input { text, number, .. }: Input) -> Option<()> {
+        self.has_bun |= text.starts_with("bun test v");
+        if !self.has_bun || input.indent > 0 {
+            return None;
+        }
+        if let Some(name) = text.strip_prefix("(fail) ") {
+            let timed = name.strip_suffix("ms]").and_then(|name| name.rsplit_once(" ["));
+            let mut report =
+                Report::new(Format::Plain, timed.map_or(name, |(name, _)| name), number, input.line);
+            self.bun_error.take().into_iter().for_each(|error| report.read(error.number, &error.text));
+            self.failures.add(report);
+        } else if text.starts_with("(pass) ") {
+            self.bun_error = None;
+        } else if text.split_once(": ").is_some_and(|(kind, _)| kind == "error" || kind.ends_with("Error")) {
+            self.bun_error = Some(Line { number, text: clipped(text, QUOTE_BYTES_MAX).into() });
+        }
+        None
+    }
+
+    /// Both number their failures. They list skipped and risky tests in the same way, under other headings.
+    fn rspec_or_phpunit(&mut self, input @ Input { text, indent, .. }: Input) -> Option<()> {
+        if indent == 0 && text == "Failures:" {
+            return self.enter(Section::Rspec);
+        }
+        if indent == 0
+            && let Some(rest) = text.strip_prefix("There was ").or_else(|| text.strip_prefix("There were "))
+            && let Some((_, kind)) = after_number(rest)
+            && matches!(kind, " error:" | " errors:" | " failure:" | " failures:")
+        {
+            return self.enter(Section::Phpunit);
+        }
+        let (format, heading_indent, has_ended) = match self.section {
+            Section::Rspec => (Format::Rspec, 2, text.starts_with("Finished in ")),
+            Section::Phpunit => (Format::Plain, 0, matches!(text, "--" | "FAILURES!" | "ERRORS!")),
+            _ => return None,
+        };
+        if has_ended && indent == 0 {
+            return self.enter(Section::None);
+        }
+        let (_, rest) = after_number(text).filter(|_| indent == heading_indent)?;
+        self.begin(format, rest.strip_prefix(") ")?, input)
+    }
+
+    /// Rails leaves out the number before `Failure:`.
+    fn minitest(&mut self, input @ Input { text, number, .. }: Input) -> Option<()> {
+        if matches!(
+            after_number(text).map_or(text, |(_, rest)| rest),
+            ") Failure:" | ") Error:" | "Failure:" | "Error:"
+        ) {
+            self.minitest_lead_number = number;
+            return None;
+        }
+        if self.minitest_lead_number == 0 || self.minitest_lead_number + 1 != number {
+            return None;
+        }
+        let name = text.strip_suffix(':').filter(|name| input.indent == 0 && name.contains("#test_"))?;
+        self.begin(Format::Plain, name.rsplit_once(" [").map_or(name, |(name, _)| name), input)
     }
 
     fn is_open(&self, format: Format) -> bool {

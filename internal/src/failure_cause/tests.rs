@@ -27,6 +27,11 @@ const VITEST: Expected = &[
     ("vitest.test.mjs > shop > refunds > refund keeps the tax", ERROR_TAX),
     ("vitest.test.mjs > rounds #2 (half up)", "AssertionError: expected 2 to be 3 // Object.is equality"),
 ];
+const RUBY_TAX: &str = "RuntimeError: expected 119, got 100";
+const PHPUNIT: Expected = &[
+    ("ShopTest::test_refund_keeps_the_tax", "Exception: expected 119, got 100"),
+    ("ShopTest::testRounds", "Failed asserting that 2 is identical to 3."),
+];
 const SAMPLES: &[(&str, Expected)] = &[
     ("node-tap", &[("refund keeps the tax", TAX), (ROUNDS, "Expected values to be strictly equal: 2 !== 3")]),
     ("node-spec", &[("refund keeps the tax", ERROR_TAX), (ROUNDS, UNEQUAL)]),
@@ -43,6 +48,19 @@ const SAMPLES: &[(&str, Expected)] = &[
     ("go", GO),
     ("go-v", GO),
     ("ctest", &[("refund_keeps_the_tax", TAX), ("rounds", "")]),
+    (
+        "bun",
+        &[
+            ("refunds > refund keeps the tax", "error: expected 119, got 100"),
+            (ROUNDS, "error: expect(received).toBe(expected)"),
+        ],
+    ),
+    ("rspec", &[("shop refunds refund keeps the tax", RUBY_TAX), (ROUNDS, "expected: 3")]),
+    (
+        "minitest",
+        &[("ShopTest#test_refund_keeps_the_tax", RUBY_TAX), ("ShopTest#test_rounds", "Expected: 3")],
+    ),
+    ("phpunit", PHPUNIT),
 ];
 
 /// Reads a sample, and expands each line `@repeat LINES TIMES`.
