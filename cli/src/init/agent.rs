@@ -7,8 +7,11 @@ use serde_json::json;
 
 use super::{
     create, existing, exists,
-    project::{Project, Recipe},
-    recipes, render, warn,
+    project::Recipe,
+    render,
+    survey::{self, Survey},
+    tools::{self, Choice, Machine},
+    warn, warn_of_tests,
 };
 use crate::{Failure, Out, output::note};
 
@@ -21,11 +24,18 @@ struct Written {
     paths: Vec<PathBuf>,
     /// The file with tests that the project has already.
     kept: Option<PathBuf>,
-    recipes: Vec<Recipe>,
+    survey: Survey,
+    tools: Choice,
 }
 
 /// `of_host` is the file of the host's own CI, which makes a second one needless.
-pub(super) fn run(out: &Out, root: &Path, of_host: Option<&str>, plans: bool) -> Result<(), Failure> {
+pub(super) fn run(
+    out: &Out,
+    root: &Path,
+    machine: Machine<'_>,
+    of_host: Option<&str>,
+    plans: bool,
+) -> Result<(), Failure> {
     let plan = root.join(FOLDER).join("plan.yaml");
     if let Some(found) = existing(&plan).filter(|_| plans) {
         return Err(exists(&found));
@@ -33,15 +43,14 @@ pub(super) fn run(out: &Out, root: &Path, of_host: Option<&str>, plans: bool) ->
     if plans && existing(&root.join(FOLDER).join("issue.yaml")).is_some() {
         return add_plan(out, &plan);
     }
-    let Written { mut paths, kept, recipes } = write(root, of_host.is_none())?;
+    let Written { mut paths, kept, survey, tools } = write(root, machine, of_host.is_none())?;
     if plans {
         create(&plan, PLAN)?;
         paths.push(plan);
     }
     let files: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
-    let languages: Vec<&str> = recipes.iter().map(|recipe| recipe.language).collect();
-    let line = format!("Wrote {} for {}", files.join(" and "), languages.join(" and "));
-    let result = json!({ "file": files[0], "files": files, "languages": languages });
+    let line = format!("Wrote {} for {}", files.join(" and "), survey.description());
+    let result = json!({ "file": files[0], "files": files, "languages": survey.languages(), "untested": survey.untested });
     out.item(&result, &files.join("\n"), || line)?;
     if let Some(path) = of_host {
         note(&format!(
@@ -51,10 +60,12 @@ pub(super) fn run(out: &Out, root: &Path, of_host: Option<&str>, plans: bool) ->
         note(&format!(
             "warning: {} was kept. To test an agent's commit, it needs the trigger `pullRequest` and: {}",
             path.display(),
-            sandbox(&recipes)
+            sandbox(&survey.recipes)
         ));
+    } else {
+        warn_of_tests(&survey);
     }
-    warn(root, &recipes);
+    warn(root, &tools);
     out.hint("next: git add .orc && git commit -m 'Let an agent resolve issues' && git push");
     let flag = if plans { "--plan" } else { "--agent" };
     out.hint(&format!("then, while `orc dev` runs in another terminal: orc repo add URL {flag} --poll 5s"));
@@ -70,22 +81,27 @@ fn add_plan(out: &Out, path: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-fn write(root: &Path, needs_tests: bool) -> Result<Written, Failure> {
+fn write(root: &Path, machine: Machine<'_>, needs_tests: bool) -> Result<Written, Failure> {
     let [flow, tests] = ["issue.yaml", "ci.yaml"].map(|name| root.join(FOLDER).join(name));
     if let Some(found) = existing(&flow) {
         return Err(exists(&found));
     }
-    let (recipes, kept) = (recipes(&Project { root })?, existing(&tests));
-    let sandbox = sandbox(&recipes);
-    let lines: Vec<&str> =
-        FLOW.lines().map(|line| if line.starts_with("sandbox:") { sandbox.as_str() } else { line }).collect();
+    let (survey, kept) = (survey::of(root)?, existing(&tests));
+    let (sandbox, tools) = (sandbox(&survey.recipes), tools::choose(&survey.recipes, machine));
+    // The agent runs the tests too.
+    let tools_line = render::tools_line(&tools).filter(|_| !tools.needed.is_empty());
+    let settings = [sandbox.clone()].into_iter().chain(tools_line).collect::<Vec<_>>().join("\n");
+    let lines: Vec<&str> = FLOW
+        .lines()
+        .map(|line| if line.starts_with("sandbox:") { settings.as_str() } else { line })
+        .collect();
     create(&flow, &(lines.join("\n") + "\n"))?;
     let mut paths = vec![flow];
     if kept.is_none() && needs_tests {
-        create(&tests, &render(&recipes, Some(&sandbox)))?;
+        create(&tests, &render::file(&survey, &tools, Some(&sandbox)))?;
         paths.push(tests);
     }
-    Ok(Written { paths, kept, recipes })
+    Ok(Written { paths, kept, survey, tools })
 }
 
 /// The line that lets the steps of a file download the project's packages.
@@ -107,7 +123,10 @@ mod tests {
     use orc_domain::ClusterConfig;
     use orc_workflow::definition::Compiler;
 
-    use super::{super::tests::folder_with, *};
+    use super::{
+        super::tests::{folder_with, with_all},
+        *,
+    };
 
     const PACKAGE: (&str, &str) = ("package.json", r#"{"scripts": {"test": "jest"}}"#);
     const PYPI: &str = "pypi.org, files.pythonhosted.org";
@@ -115,7 +134,7 @@ mod tests {
     /// Both files must list exactly `hosts`, and must compile without a warning.
     fn check(files: &[(&str, &str)], hosts: &str) {
         let folder = folder_with(files);
-        let paths = write(folder.path(), true).unwrap().paths;
+        let paths = write(folder.path(), &with_all, true).unwrap().paths;
         assert_eq!(paths.len(), 2);
         for path in paths {
             let text = fs::read_to_string(&path).unwrap();
@@ -139,6 +158,18 @@ mod tests {
         check(&[PACKAGE, ("yarn.lock", "")], "registry.npmjs.org, registry.yarnpkg.com");
         check(&[("requirements.txt", "flask")], PYPI);
         check(&[("go.mod", "")], "proxy.golang.org, sum.golang.org, storage.googleapis.com");
+        let pom = "<url>https://home.test</url><repositories><url>https://m.test/a</url></repositories><url>https://b.test</url>";
+        check(&[("pom.xml", pom)], "repo.maven.apache.org, m.test");
+        let wrapper =
+            ("gradle/wrapper/gradle-wrapper.properties", "distributionUrl=https\\://g.test/gradle.zip");
+        let build =
+            ("build.gradle", "mavenCentral()\n// https://note.test\nmaven { url 'https://m.test/a' }");
+        check(
+            &[build, wrapper],
+            "repo.maven.apache.org, plugins.gradle.org, plugins-artifacts.gradle.org, m.test, g.test",
+        );
+        check(&[("composer.json", "{}")], "repo.packagist.org, api.github.com, codeload.github.com");
+        check(&[("Gemfile", "source 'https://gems.test'")], "gems.test");
         check(&[PACKAGE, ("Cargo.toml", "")], "registry.npmjs.org, index.crates.io, static.crates.io");
     }
 
@@ -165,7 +196,7 @@ mod tests {
             let files = folder.path().join(FOLDER);
             fs::create_dir(&files).unwrap();
             fs::write(files.join(own), "mine").unwrap();
-            match write(folder.path(), true) {
+            match write(folder.path(), &with_all, true) {
                 Ok(written) => assert_eq!(written.kept, Some(files.join(own))),
                 Err(error) => assert!(matches!(error, Failure::FileExists(_)), "{error}"),
             }

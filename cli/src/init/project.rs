@@ -1,19 +1,27 @@
-//! The files of the project that `orc init` reads, and the commands that it derives from them.
+//! The files of one folder that `orc init` reads, and the commands that it derives from them.
 
-use std::{fmt::Display, fs::File, io::Read, path::Path};
+use std::{fmt::Display, fs::File, io::Read, path::PathBuf};
 
+use super::tools::Tool;
 use crate::{Failure, args::values};
 
 /// The format of a lock file is stated within this many bytes.
 const HEAD_BYTES: u64 = 4096;
 
 pub(super) struct Project<'p> {
-    pub(super) root: &'p Path,
+    pub(super) root: PathBuf,
+    /// The paths of the files below `root`, without hidden folders and those of dependencies.
+    pub(super) files: Vec<&'p str>,
 }
 
 impl Project<'_> {
     pub(super) fn has(&self, name: &str) -> bool {
         self.root.join(name).is_file()
+    }
+
+    /// Whether a file at any depth has such a name.
+    pub(super) fn has_any(&self, is_wanted: impl Fn(&str) -> bool) -> bool {
+        self.files.iter().filter_map(|path| path.rsplit('/').next()).any(is_wanted)
     }
 
     /// Parses a manifest. Returns `None` if the project has no such file.
@@ -48,12 +56,19 @@ impl Project<'_> {
 #[derive(Debug, Default)]
 pub(super) struct Recipe {
     pub(super) language: &'static str,
+    /// The folder of the commands. It is empty for the root.
+    pub(super) folder: String,
+    /// The names of the manifests that `test` stands for, in `folder` and in its `members`.
+    pub(super) manifests: &'static [&'static str],
+    /// The folders of the workspace or the modules, from `folder`. A `*` stands for the rest of a path.
+    pub(super) members: Vec<String>,
     pub(super) install: Vec<String>,
     pub(super) test: String,
-    /// The report that `test` writes.
+    /// The reports that `test` writes.
     pub(super) junit: Option<&'static str>,
-    /// An example of an entry in `tools`.
-    pub(super) tool: Option<String>,
+    pub(super) tool: Option<Tool>,
+    /// The program that the commands need, and that `tools` cannot provide.
+    pub(super) program: Option<&'static str>,
     /// The servers from which `install` and `test` download packages.
     pub(super) hosts: Vec<String>,
     pub(super) needs_tags: bool,
@@ -62,19 +77,28 @@ pub(super) struct Recipe {
 }
 
 impl Recipe {
-    pub(super) fn new(language: &'static str, test: String) -> Recipe {
-        Recipe { language, test, ..Recipe::default() }
+    pub(super) fn new(language: &'static str, manifests: &'static [&'static str], test: String) -> Recipe {
+        Recipe { language, manifests, test, ..Recipe::default() }
+    }
+
+    /// Whether `test` stands for the manifest with this path from the root.
+    pub(super) fn covers(&self, path: &str) -> bool {
+        let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
+        let inside = match folder.strip_prefix(&self.folder) {
+            Some(rest) if self.folder.is_empty() || rest.is_empty() || rest.starts_with('/') => {
+                rest.trim_start_matches('/')
+            }
+            _ => return false,
+        };
+        let is_member = |member: &String| {
+            let member = member.trim_start_matches("./").trim_end_matches('/');
+            member.split_once('*').map_or(member == inside, |(start, _)| inside.starts_with(start))
+        };
+        self.manifests.contains(&name) && (inside.is_empty() || self.members.iter().any(is_member))
     }
 }
 
-/// Chooses a version for `tools` from a range such as `>=20.1` or `^18 || ^20`. It is the first number of the range,
-/// unless the range has no upper bound and includes `usual`.
-pub(super) fn version_in(range: &str, usual: u32) -> u32 {
-    let mut numbers =
-        range.split(|c: char| !c.is_ascii_digit()).filter_map(|digits| digits.parse::<u32>().ok());
-    match numbers.next() {
-        Some(first) if range.contains('>') && !range.contains('<') => first.max(usual),
-        Some(first) if !range.trim_start().starts_with(['<', '!']) => first,
-        Some(_) | None => usual,
-    }
+/// The texts in a list of a manifest.
+pub(super) fn texts(list: &serde_json::Value) -> Vec<String> {
+    list.as_array().into_iter().flatten().filter_map(|item| item.as_str().map(str::to_owned)).collect()
 }

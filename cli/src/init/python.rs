@@ -3,8 +3,9 @@
 use serde_json::Value;
 
 use super::{
-    project::{Project, Recipe, version_in},
+    project::{Project, Recipe, texts},
     registries,
+    tools::{Tool, least_of, version_in},
 };
 use crate::Failure;
 
@@ -34,12 +35,14 @@ pub(super) fn recipe(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
     let is_package =
         manifest["project"].is_object() || manifest["build-system"].is_object() || project.has("setup.py");
     let uses_poetry = manifest["tool"]["poetry"].is_object() || project.has("poetry.lock");
-    if !is_package && !uses_poetry && !project.has("requirements.txt") {
+    let members = texts(&manifest["tool"]["uv"]["workspace"]["members"]);
+    let uses_uv = project.has("uv.lock") || !members.is_empty();
+    if !is_package && !uses_poetry && !uses_uv && !project.has("requirements.txt") {
         return Ok(None);
     }
     let packages = test_packages(&manifest);
-    let mut install = if project.has("uv.lock") {
-        with_uv(packages)
+    let mut install = if uses_uv {
+        with_uv(project, packages, !members.is_empty())
     } else if uses_poetry {
         with_poetry(packages)
     } else {
@@ -58,9 +61,21 @@ pub(super) fn recipe(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
     let range = manifest["project"]["requires-python"].as_str().unwrap_or_default();
     let minors =
         range.split_once("3.").map(|(operator, rest)| format!("{operator}{rest}")).unwrap_or_default();
-    let tool = Some(format!("python: \"3.{}\"", version_in(&minors, 12)));
-    let hosts = registries::of_python(project, &manifest, &TEST_LISTS);
-    Ok(Some(Recipe { install, junit, tool, hosts, needs_tags, ..Recipe::new("Python", test.to_owned()) }))
+    let tool =
+        Tool { name: "python", version: format!("3.{}", version_in(&minors, 12)), least: least_of(range) };
+    let has_tests =
+        has_pytest_settings || project.has_any(|name| name.ends_with(".py") && name.contains("test"));
+    Ok(Some(Recipe {
+        members,
+        install,
+        junit,
+        tool: Some(tool),
+        hosts: registries::of_python(project, &manifest, &TEST_LISTS),
+        needs_tags,
+        warning: (!has_tests)
+            .then_some("the project has no file such as test_a.py: add one, or edit the step `test`"),
+        ..Recipe::new("Python", &["pyproject.toml", "setup.py"], test.to_owned())
+    }))
 }
 
 fn test_packages(manifest: &Value) -> Option<TestPackages> {
@@ -70,7 +85,9 @@ fn test_packages(manifest: &Value) -> Option<TestPackages> {
     })
 }
 
-fn with_uv(packages: Option<TestPackages>) -> Vec<String> {
+fn with_uv(project: &Project<'_>, packages: Option<TestPackages>, is_workspace: bool) -> Vec<String> {
+    let frozen = if project.has("uv.lock") { " --frozen" } else { "" };
+    let all = if is_workspace { " --all-packages" } else { "" };
     let option = match packages {
         Some(TestPackages::Extra(name)) => format!(" --extra {name}"),
         Some(TestPackages::Group(name)) => format!(" --group {name}"),
@@ -79,7 +96,7 @@ fn with_uv(packages: Option<TestPackages>) -> Vec<String> {
     vec![
         "python3 -m venv .uv".to_owned(),
         ".uv/bin/pip install uv".to_owned(),
-        format!(".uv/bin/uv sync --frozen{option}"),
+        format!(".uv/bin/uv sync{frozen}{all}{option}"),
         ".uv/bin/uv pip install pytest".to_owned(),
     ]
 }
