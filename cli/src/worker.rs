@@ -209,7 +209,7 @@ fn labels(args: &WorkerArgs) -> Vec<(String, String)> {
 }
 
 /// A value may contain a password, so `--env` is parsed here: an error of `clap` would repeat it.
-fn variables(given: &[String]) -> Result<Vec<(String, String)>, Failure> {
+pub(crate) fn variables(given: &[String]) -> Result<Vec<(String, String)>, Failure> {
     let mut variables = Vec::new();
     for text in given {
         let (name, value) =

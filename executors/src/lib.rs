@@ -20,6 +20,8 @@ mod http;
 mod isolation;
 mod job;
 mod json;
+#[doc(hidden)]
+pub mod machine_network;
 mod masks;
 mod output;
 mod place;

@@ -13,7 +13,7 @@ use orc_client::{TaskCtx, TaskError};
 use crate::setup::StepSetup;
 use crate::stable_folder::StableFolder;
 use crate::workspaces::copies::Copies;
-use crate::{Isolation, Pod, Workspace, Workspaces, process};
+use crate::{Isolation, Pod, Workspace, Workspaces, machine_network, process};
 
 /// The placeholder for the run's id in a folder name.
 const RUN: &str = "{run}";
@@ -38,6 +38,7 @@ pub struct Workdir {
     pub(crate) has_agents: Arc<AtomicBool>,
     pub(crate) workspaces: Option<Workspaces>,
     env: Vec<(String, String)>,
+    machine_env: Vec<(String, String)>,
     pub(crate) isolation: Arc<Isolation>,
     /// The pod whose containers run all scripts. It replaces `isolation`.
     pub(crate) pod: Option<Pod>,
@@ -211,6 +212,33 @@ impl Workdir {
             env.entry(name.clone()).or_insert_with(|| value.clone());
         }
         crate::credentials::among(self.env.iter().map(|(name, value)| (name.into(), value.into())))
+    }
+
+    /// Passes the variables of [`crate::machine_network`] to scripts, as far as they apply where a script runs.
+    #[must_use]
+    pub fn with_machine_env(self, machine_env: Vec<(String, String)>) -> Self {
+        Self { machine_env, ..self }
+    }
+
+    /// Like [`Workdir::pass_env`], for a script. A container has neither the machine's files nor its `localhost`. A
+    /// sandbox has its own proxy, and must not see the password of the machine's.
+    pub(crate) fn pass_script_env(
+        &self,
+        setup: &StepSetup,
+        env: &mut BTreeMap<String, String>,
+    ) -> Vec<(String, String)> {
+        if setup.confined {
+            return Vec::new();
+        }
+        let mut credentials = self.pass_env(env);
+        let applies = |name: &str| {
+            setup.container.is_none() && (setup.sandbox.is_none() || machine_network::names_file(name))
+        };
+        for (name, value) in self.machine_env.iter().filter(|(name, _)| applies(name)) {
+            env.entry(name.clone()).or_insert_with(|| value.clone());
+            credentials.extend(crate::credentials::among(std::iter::once((name.into(), value.into()))));
+        }
+        credentials
     }
 
     /// A fork must not see the operator's folder, and a checkout needs an empty one.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use orc_executors::Isolation;
 
-use super::{Access, DevError, DevOptions};
+use super::{Access, DevError, DevOptions, Means};
 use crate::{Failure, Global, args::values, stop_requested, worker::network::NetworkArgs};
 
 /// Starts a cluster on this machine, in the foreground: one process per node, and a worker with the built-in
@@ -33,6 +33,10 @@ pub struct DevArgs {
     /// Working directory of scripts and agents, such as . [default: a new folder for each]
     #[arg(long, value_name = "FOLDER")]
     workdir: Option<PathBuf>,
+    /// Variable for scripts and agents; without a value, this shell's. Scripts get those for proxies and
+    /// certificates anyway
+    #[arg(long, value_name = "NAME[=VALUE]", conflicts_with = "no_worker")]
+    env: Vec<String>,
     /// Lets the built-in worker run steps that have an image
     #[arg(long, conflicts_with = "no_worker")]
     containers: bool,
@@ -94,8 +98,9 @@ pub(crate) async fn run(global: &Global, args: DevArgs) -> Result<(), Failure> {
         true => Some(crate::worker::connect_engine(args.container_engine.as_deref()).await?),
         false => None,
     };
-    let isolation = Isolation { engine, network: args.network.network(&[])?, ..Isolation::default() };
-    super::run(options, isolation, stop_requested()).await.map_err(|error| match error {
+    let env = crate::worker::variables(&args.env)?;
+    let isolation = Isolation { engine, network: args.network.network(&env)?, ..Isolation::default() };
+    super::run(options, Means { isolation, env }, stop_requested()).await.map_err(|error| match error {
         DevError::Plan(message) => Failure::Usage(message),
         DevError::Folder { .. } | DevError::Access(_) | DevError::Program(_) | DevError::Node { .. } => {
             Failure::Unexpected(error.to_string())

@@ -70,10 +70,16 @@ pub enum DevError {
     },
 }
 
+/// What the built-in worker gives its scripts and agents.
+pub(crate) struct Means {
+    isolation: Isolation,
+    env: Vec<(String, String)>,
+}
+
 /// Runs the cluster until `shutdown` completes or a node fails permanently.
 pub(crate) async fn run(
     options: DevOptions,
-    means: Isolation,
+    means: Means,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), DevError> {
     let plan = Plan::make(&options)?;
@@ -170,7 +176,7 @@ async fn work(
     client: Client,
     options: DevOptions,
     workspaces: PathBuf,
-    means: Isolation,
+    means: Means,
     mut stopped: watch::Receiver<bool>,
 ) {
     if options.worker_slots == 0 {
@@ -184,8 +190,12 @@ async fn work(
         Ok(workspaces) => workdir = workdir.with_workspaces(workspaces),
         Err(error) => tracing::warn!(%error, "the built-in worker gets no steps with a workspace"),
     }
-    let sandbox = isolation::or_logged(isolation::probe_sandbox(&[], &workdir).await);
-    let workdir = workdir.with_isolation(Isolation { sandbox, ..means });
+    // A project that installs in the user's shell should install in its first run.
+    let network = orc_executors::machine_network::variables();
+    let certificates = orc_executors::machine_network::files(&network);
+    let sandbox = isolation::or_logged(isolation::probe_sandbox(&certificates, &workdir).await);
+    let workdir = workdir.with_env(means.env).with_machine_env(network);
+    let workdir = workdir.with_isolation(Isolation { sandbox, ..means.isolation });
     let worker = Worker::new(client).id("dev-worker").name("built-in worker").slots(options.worker_slots);
     let worker = worker.drain_timeout(Duration::from_secs(2));
     let worker = match orc_executors::builtin_in(worker, &orc_executors::BUILTIN, &workdir) {

@@ -189,7 +189,7 @@ async fn run(ctx: TaskCtx, mut run: Run, scripts: Scripts) -> Result<Value, Task
         .await
         .map_err(before_start)?;
     crate::toolchains::add_variables(&setup.toolchains, &mut run.env);
-    let credentials = if setup.confined { Vec::new() } else { scripts.workdir.pass_env(&mut run.env) };
+    let credentials = scripts.workdir.pass_script_env(&setup, &mut run.env);
     let masks = Masks::of(&ctx, &dir);
     let redaction = Redaction::with_credentials(&ctx, &credentials).with_masks(Some(masks.clone()));
     show_script(&ctx, &run, &redaction);

@@ -5,6 +5,7 @@ mod batches;
 mod blocks;
 mod cluster;
 mod components;
+mod dev;
 mod event_types;
 mod events;
 mod logs;
