@@ -49,6 +49,8 @@ pub struct Person {
     pub id: String,
     pub login: String,
     pub groups: BTreeSet<String>,
+    /// Whether the provider says that it has left the groups out, as Entra does beyond 200.
+    pub has_hidden_groups: bool,
     /// By the host's id of the repository.
     pub permissions: BTreeMap<u64, HostPermission>,
 }

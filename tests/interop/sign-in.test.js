@@ -74,6 +74,7 @@ describe("sign-in", () => {
       const secret = await person.request("PUT", "/secrets/web%2Fshop:KEY", { value: "a long value" });
       assert.equal(secret.status, name === "dev" ? 201 : 403);
       fails(await person.request("GET", "/cluster"), "FORBIDDEN");
+      assert.match((await person.request("GET", "/status")).body.hint, /a role for the whole cluster/);
       assert.match((await person.request("GET", "/repos/other")).body.hint, /sign in again/);
     }
     const { id } = await eventually("the run asks", async () => (await people.reader.call("GET", "/approvals")).items[0]);
@@ -259,6 +260,16 @@ describe("sign-in", () => {
     fails(await ann.attempt(), PROVIDER, /no verified `email`/);
     provider.person.email_verified = true;
     assert.equal((await ann.signIn()).name, "user:cy@example.test");
+    provider.person.email_verified = "true";
+    assert.equal((await ann.signIn()).name, "user:cy@example.test");
+    provider.person = { ...provider.person, teams: undefined, _claim_names: { teams: "src1" } };
+    fails(await ann.attempt(), REFUSED, /has left out their groups/);
+    await orc("access grant user:cy@example.test --role viewer");
+    assert.equal((await ann.signIn()).name, "user:cy@example.test");
+    const change = cluster.start(t, ["access", "sign-in", "set", provider.url, "--client-id", "second"]);
+    change.child.stdin.end("a secret");
+    assert.equal(await change.exited, 0, change.output);
+    assert.match(change.output, /warning: the client was .* its own account ids/);
     assert.doesNotMatch((await orc("audit --limit 500 -o json")) + (await orc("access sign-in status -o json")), /s3cret/);
   });
 });

@@ -51,7 +51,18 @@ pub(super) async fn run(global: &Global, out: &Out, command: SignInCommand) -> R
     match command {
         SignInCommand::Set(args) => {
             let request = request(*args)?;
+            let earlier = with_timeout(global, async { Ok(access.sign_in().await?) }).await.ok();
             with_timeout(global, async { Ok(access.set_sign_in(&request).await?) }).await?;
+            if let Some(earlier) = earlier.and_then(|offer| offer.provider)
+                && earlier.kind == ProviderKind::Oidc
+                && earlier.client_id != request.client_id
+            {
+                crate::output::note(&format!(
+                    "warning: the client was {}. If the provider gives each client its own account ids, as Entra does, every \
+                     name now belongs to another account: set that client again, or free each name with `orc access release`",
+                    earlier.client_id
+                ));
+            }
         }
         SignInCommand::Status => {}
         SignInCommand::Remove => {

@@ -374,7 +374,11 @@ pub fn beyond(caller: &Caller, action: &str) -> Refusal {
     };
     let refusal = Refusal::new(codes::FORBIDDEN, format!("the token of {} may not {action}", token.name));
     if token.sign_in.is_some() {
-        return refusal.hint("`orc whoami` shows your rights; after they have changed, sign in again");
+        return refusal.hint(format!(
+            "your roles apply only within repositories, which `orc whoami` lists. For this call, an admin can grant a role \
+             for the whole cluster with `orc access grant {} --role ROLE`. After you join a repository, sign in again",
+            token.name
+        ));
     }
     let (own, repositories) = (&token.limits, token.repository_patterns());
     let limits = [("workflows", &own.workflows), ("keys", &own.keys), ("repositories", &repositories)];

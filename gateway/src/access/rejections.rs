@@ -56,6 +56,11 @@ impl From<SignInError> for Refusal {
     fn from(error: SignInError) -> Refusal {
         let (code, hint) = match error {
             SignInError::Refused(_) => (codes::SIGN_IN_REFUSED, "begin the sign-in again"),
+            SignInError::HiddenGroups(_) => (
+                codes::SIGN_IN_REFUSED,
+                "an admin can let the provider send only the groups that are assigned to the application, or grant the \
+                 user a role with `orc access grant`",
+            ),
             SignInError::Provider(_) => (
                 codes::SIGN_IN_PROVIDER,
                 "try again later, or use a token; an admin corrects the provider with `orc access sign-in set`",

@@ -52,7 +52,13 @@ impl Account<'_> {
             let found = self.list(&format!("user/repos?{size}=100"), wanted).await?;
             permissions.extend(found.into_iter().filter_map(|(id, permission)| Some((id, permission?))));
         }
-        Ok(Person { id: id.to_string(), login: login.to_owned(), groups: BTreeSet::new(), permissions })
+        Ok(Person {
+            id: id.to_string(),
+            login: login.to_owned(),
+            groups: BTreeSet::new(),
+            has_hidden_groups: false,
+            permissions,
+        })
     }
 
     /// Finds the wanted repositories in a list. A host may shorten its pages, so only an empty one is the last.

@@ -67,9 +67,11 @@ pub(super) async fn person(
             provider.url
         ))
     })?;
+    let is_hidden = |claims: &Value| !claims["_claim_names"][groups].is_null();
+    let has_hidden_groups = is_hidden(&claims) || is_hidden(&further);
     let groups = texts(if claims[groups].is_null() { &further[groups] } else { &claims[groups] });
     let groups = groups.into_iter().map(str::to_owned).collect();
-    Ok(Person { id, login: login.to_owned(), groups, permissions: BTreeMap::new() })
+    Ok(Person { id, login: login.to_owned(), groups, has_hidden_groups, permissions: BTreeMap::new() })
 }
 
 fn claims_of(token: &Value) -> Option<Value> {
@@ -109,7 +111,9 @@ fn check_issuer(provider: &SignInProvider, source: &str, issuer: &Value) -> Resu
 
 /// Any person can claim an address that is not verified.
 fn login_in<'a>(claims: &'a Value, name: &str) -> Option<&'a str> {
-    claims[name].as_str().filter(|_| name != "email" || claims["email_verified"] == true)
+    // Cognito and Apple send a text.
+    let is_verified = claims["email_verified"] == true || claims["email_verified"] == "true";
+    claims[name].as_str().filter(|_| name != "email" || is_verified)
 }
 
 /// A claim with one value need not be a list.

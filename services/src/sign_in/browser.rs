@@ -5,9 +5,10 @@ use std::{collections::BTreeSet, time::Duration};
 
 use orc_api::{credential::Kind, parse_query, paths};
 use orc_domain::{
+    AccessRejection,
     AccessRole::{Approver, Developer, Operator, Viewer},
-    Grantee, NewSignIn, Rejection, RepositoryRoles, RepositorySelector, SignInCommand, State, Timestamp,
-    TokenId,
+    Grantee, NewSignIn, Rejection, RepositoryRoles, RepositorySelector, SignInCommand, SignInRejection,
+    State, Timestamp, TokenId,
 };
 use orc_internal::{
     commit_status::one_line,
@@ -104,7 +105,15 @@ impl SignIns {
             repositories: self.roles_of(&provider, &person),
             replaces,
         };
-        let new = self.cluster.inspect(move |state: &State| state.prepare_sign_in(new)).await??;
+        let new = self.cluster.inspect(move |state: &State| state.prepare_sign_in(new)).await?;
+        let new = new.map_err(|rejection| match &rejection {
+            Rejection::Access(AccessRejection::SignIn(SignInRejection::NoRights { .. }))
+                if person.has_hidden_groups =>
+            {
+                SignInError::HiddenGroups(rejection)
+            }
+            _ => rejection.into(),
+        })?;
         let command = SignInCommand::Admit(Box::new(new)).into();
         Ok((Issue { id, text: session.text, command }, ticket.return_to))
     }

@@ -52,6 +52,9 @@ pub enum SignInError {
     /// This one attempt has failed.
     #[error("{0}")]
     Refused(String),
+    /// The person has no rights, unless they come from a group that the provider has left out.
+    #[error("{0}, and the provider has left out their groups, because they are too many")]
+    HiddenGroups(Rejection),
     /// The provider is down or set up wrongly.
     #[error(transparent)]
     Provider(HostError),

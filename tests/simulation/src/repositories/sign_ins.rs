@@ -52,7 +52,13 @@ impl Providers for Host {
         let history =
             code.split_once('.').and_then(|(_, end)| end.parse().ok()).expect("a code names a history");
         let (login, permissions) = (format!("p{history}"), BTreeMap::from([(history, HostPermission::Read)]));
-        Box::pin(ready(Ok(Person { id: code.to_owned(), login, groups: BTreeSet::new(), permissions })))
+        Box::pin(ready(Ok(Person {
+            id: code.to_owned(),
+            login,
+            groups: BTreeSet::new(),
+            has_hidden_groups: false,
+            permissions,
+        })))
     }
 }
 
