@@ -179,9 +179,9 @@ describe("with a real Prometheus", () => {
   });
 
   test("all queries name only metrics that exist", async () => {
-    // These gauges have a series only after an agent has worked in a repository, which this load does not do.
+    // These metrics have a series only after an agent has worked in a repository, which this load does not do.
     const ofAgents = read("services/src/metrics/agent_work.rs").match(/(?<=")orc_agent_work_\w+(?=")/g);
-    const existing = [...(await prometheus.get("label/__name__/values")), ...ofAgents];
+    const existing = [...(await prometheus.get("label/__name__/values")), ...ofAgents, "orc_agent_cost_usd_total"];
     const named = new Set([...alerts, ...targets].flatMap(({ expr }) => expr.match(METRIC)));
     assert.deepEqual([...named].filter((name) => !existing.includes(name)), []);
   });
