@@ -55,6 +55,9 @@ pub(super) async fn import(out: &Out, client: &Client, file: &Path) -> Result<()
             Failure::Usage(format!("{}:{number}: {error} ({written} keys are written)", file.display()))
         };
         let text = line.map_err(|error| wrong(&error))?;
+        if text.trim().is_empty() {
+            continue;
+        }
         let line: Line = serde_json::from_str(&text).map_err(|error| wrong(&error))?;
         let left = line.expires_at.map(|at| at.0.saturating_sub(values::now_ms()));
         if left == Some(0) {

@@ -136,7 +136,7 @@ async fn an_import_skips_expired_keys() {
     let exported = orc(&node, &["state", "export", "carry."]).await;
     assert_eq!(exported.lines().count(), 4, "{exported}");
     let over = r#"{"key": "moved.over", "value": 1, "expiresAt": "2020-01-01T00:00:00.000Z"}"#;
-    let moved = format!("{}\n{over}\n", exported.replace("carry.", "moved."));
+    let moved = format!("{}\n\n{over}\r\n \r\n", exported.replace("carry.", "moved."));
     assert_eq!(orc_with_stdin(&node, &moved, &["state", "import", "-"]).await, "4 keys are set");
     for (name, expected) in [("a", json!(1)), ("b", Value::Null), ("c", json!({"deep": [1, "ü"]}))] {
         assert_eq!(stored(&node, &format!("moved.{name}")).await, Some(expected), "{name}");
