@@ -129,6 +129,8 @@ pub enum RuleChange {
     IssuesAreSteered,
     /// A component with the label `orc.pool` gets a claim for each job, and starts a worker for it.
     PoolsClaimJobs,
+    /// A step counts as retried only if an attempt has failed, and not after a loss or a new start of its job.
+    LossesAreNoRetries,
 }
 
 impl RuleChange {
@@ -167,6 +169,7 @@ impl RuleChange {
             RuleChange::NoVerdictIsTyped
             | RuleChange::AbsentWorkersAreAwaited
             | RuleChange::PoolsClaimJobs
+            | RuleChange::LossesAreNoRetries
             | RuleChange::OutagesExpireNothing
             | RuleChange::RestoresSkipNumbers
             | RuleChange::SignalsAreKept

@@ -20,7 +20,8 @@ pub(super) fn child_ended(state: &mut State, child: RunId, parent: &Parent) {
         Role::Handler(_) => return,
     };
     let Some((child, run)) = state.runs.get(&child).zip(state.runs.get(&parent.run)) else { return };
-    let (step, mut new) = (&run.steps[usize::from(place)], child.highlights(step_defs(state, child)));
+    let (step, mut new) =
+        (&run.steps[usize::from(place)], child.highlights_under(state.rules(), step_defs(state, child)));
     if step.status.is_terminal()
         || step.stopping.is_some()
         || (step.inner.is_none() && new == Highlights::default())

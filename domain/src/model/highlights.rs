@@ -15,6 +15,7 @@ use crate::model::{
     run::Run,
     step::{Step, StepStatus},
 };
+use crate::rules::{RuleChange, Rules};
 
 /// A longer key or value does not appear in the path of an item.
 const LABEL_BYTES_MAX: usize = 40;
@@ -54,10 +55,18 @@ impl Highlights {
 impl Run {
     /// `steps` are the definitions of the run's steps.
     pub fn highlights(&self, steps: &[StepDef]) -> Highlights {
+        self.highlights_under(Rules::LATEST, steps)
+    }
+
+    pub(crate) fn highlights_under(&self, rules: Rules, steps: &[StepDef]) -> Highlights {
         let mut retried = Vec::new();
         for (step, definition) in self.steps.iter().zip(steps) {
             let attempts = step.block_progress().map_or(step.attempts, |block| block.round.failures + 1);
-            if step.status == StepStatus::Completed && attempts > 1 {
+            // A block has no history, and counts only its failures.
+            let has_failed = !rules.has(RuleChange::LossesAreNoRetries)
+                || step.history.is_empty()
+                || step.history.iter().any(|attempt| attempt.failure.is_some() && !attempt.lost);
+            if step.status == StepStatus::Completed && attempts > 1 && has_failed {
                 retried.push((definition.id.clone(), attempts));
             }
             retried.extend(step.inner.iter().flat_map(|inner| inner.retried.iter().cloned()));

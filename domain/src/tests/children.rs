@@ -154,14 +154,18 @@ fn a_failure_names_the_item_and_its_innermost_step() {
 fn a_run_knows_which_item_passed_only_on_a_later_attempt() {
     let mut cluster = Cluster::new();
     cluster.connect(ANN, 10, vec![]);
-    let definition = foreach(5, true, work());
+    let definition = foreach(5, true, vec![StepDef { retry: retry(), ..step("work", &[], does("a")) }]);
     cluster.start(1, definition.clone());
-    cluster.give(1, 2);
+    cluster.give(1, 3);
     let items = cluster.children(1);
     cluster.complete_child(items[0], "0");
+    cluster.fail(TaskId::Step(items[1], 0), "BROKEN");
+    // The last item loses its worker, which says nothing about its work.
     cluster.connect(ANN, 10, vec![]);
     cluster.pass(Duration::from_secs(5));
+    assert_eq!(cluster.state.tasks.get(&TaskId::Step(items[2], 0)).unwrap().attempts, 2);
     cluster.complete_child(items[1], "1");
+    cluster.complete_child(items[2], "2");
     assert_eq!(cluster.run(1).highlights(&definition.steps).retried, [("each[1].work".into(), 2)]);
 }
 
