@@ -116,7 +116,9 @@ fn a_failure_among_500_tests_is_named_and_quoted() {
             let excerpt = cause.excerpt(2048);
             assert!(excerpt.replace('_', " ").contains("keeps the tax"), "{runner}: {excerpt}");
             assert!(excerpt.contains(TAX), "{runner}: {excerpt}");
-            assert!(excerpt.replace("prices", "").matches("price").count() <= 2, "{runner}: {excerpt}");
+            // Bun quotes the source, which has the template of those names.
+            let passed = excerpt.replace("prices", "").replace("`price ${n}`", "");
+            assert!(passed.matches("price").count() <= 2, "{runner}: {excerpt}");
         }
     }
 }
