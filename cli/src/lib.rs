@@ -72,7 +72,7 @@ const DEFAULT_ADDRESS: &str = "http://127.0.0.1:7420";
     infer_subcommands = true,
     subcommand_required = true,
     arg_required_else_help = true,
-    after_help = "Examples:\n  orc init\n  orc dev --nodes 3\n  orc run examples/ml-training.yaml -i epochs=3 --watch\n  orc runs ls --status failed\n  orc cluster status -w"
+    after_help = "Examples:\n  orc init\n  orc dev\n  orc run .orc/ci.yaml --watch\n  orc runs ls --status failed\n  orc cluster status -w"
 )]
 pub struct Cli {
     #[command(flatten)]
@@ -149,7 +149,7 @@ pub struct Global {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Writes a first .orc/ci.yaml for a Node, Python, Rust or Go project
+    /// Writes a first .orc/ci.yaml, which installs and tests your project
     Init(init::InitArgs),
     /// Checks workflow files, by default those in .orc
     #[command(after_help = "Examples:\n  orc validate\n  orc validate pipeline.yaml -o json")]
@@ -170,7 +170,7 @@ pub enum Command {
     Repo(repo::RepoCommand),
     /// Shows the logs of a run or a task, from all nodes
     #[command(after_help = "Examples:\n  orc logs @last -f\n  orc logs task_01JD2… --tail 50")]
-    #[command(aliases = ["l", "lo", "log"])]
+    #[command(hide = true, aliases = ["l", "lo", "log"])]
     Logs(logs::RunLogsArgs),
     /// Shows and stops batches, which apply one action to many runs
     #[command(subcommand, alias = "batches")]

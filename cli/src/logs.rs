@@ -181,12 +181,16 @@ fn text(line: &LogLine) -> String {
         (Some(step), attempt) => format!("[{step} attempt {attempt}]"),
         (None, attempt) => format!("[attempt {attempt}]"),
     };
+    format!("{} {}  {}", paint(Color::Blue, &of), paint(Color::Grey, &at), message(line))
+}
+
+/// The text of a line, with its colors.
+pub(crate) fn message(line: &LogLine) -> String {
     let text = readable(&line.text);
-    let message = match line.stream {
+    match line.stream {
         LogStream::System => paint(Color::Yellow, &text),
         LogStream::Stdout | LogStream::Stderr | LogStream::Unknown(_) => keep_colors(&text),
-    };
-    format!("{} {}  {message}", paint(Color::Blue, &of), paint(Color::Grey, &at))
+    }
 }
 
 /// Draws the markers of a group, which the dashboard folds, as rules.

@@ -17,7 +17,13 @@ HIDDEN_ALIASES = {
     ),
     "orc context": "ls rm",
 }
-HIDDEN_FLAGS = ("orc server --exit-with-stdin", "orc worker --id=name")
+HIDDEN_COMMANDS = {"orc": "logs", "orc runs": "approve reject", "orc workflow": "validate"}
+HIDDEN_FLAGS = (
+    "orc server --exit-with-stdin",
+    "orc worker --id=name",
+    "orc runs retry --all",
+    "orc runs retry --failed-only",
+)
 
 
 @cache
@@ -65,7 +71,9 @@ def command_lines(ask: Ask, command: str) -> Iterator[str]:
     yield from (command + REQUIRES + flag for flag in re.findall(r" (--[\w-]+)", usage))
     names: dict[str, str] = {}
     # `orc` itself lists its commands under several headings.
-    for row in re.findall(r"^  [a-z].*", text.partition("Usage: ")[2].partition("\nOptions:")[0], re.MULTILINE):
+    rows = re.findall(r"^  [a-z].*", text.partition("Usage: ")[2].partition("\nOptions:")[0], re.MULTILINE)
+    rows += (name for name in HIDDEN_COMMANDS.get(command, "").split() if ask(f"{command} {name} -h"))
+    for row in rows:
         name = row.split()[0]
         if name != "help":
             names |= dict.fromkeys([name, *listed("alias(?:es)?", row)], name)

@@ -4,7 +4,7 @@ use clap::Command;
 
 const GROUPS: [(&str, &[&str]); 7] = [
     ("Start", &["init", "validate", "dev", "run", "ui"]),
-    ("Runs", &["runs", "logs", "approval", "batch", "task"]),
+    ("Runs", &["runs", "approval", "batch", "task"]),
     ("Workflows", &["repo", "workflow", "schedule", "secret", "cache", "budget"]),
     ("Workers and data", &["worker", "component", "action", "bridge", "mcp", "state", "event"]),
     ("Cluster", &["server", "cluster", "status", "doctor", "healthcheck", "bench"]),

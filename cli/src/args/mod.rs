@@ -225,7 +225,7 @@ mod tests {
         for command in Cli::command().get_subcommands() {
             assert_eq!(
                 shown.matches(&format!("\n  {} ", command.get_name())).count(),
-                1,
+                usize::from(!command.is_hide_set()),
                 "{}",
                 command.get_name()
             );

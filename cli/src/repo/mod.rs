@@ -20,7 +20,7 @@ use crate::{
     connect::{client, with_timeout},
     interrupted,
     output::watch::{WatchArg, show_or_watch},
-    runs::start::watch_run,
+    runs::watch::{WatchOptions, watch_run},
 };
 
 #[derive(Debug, Subcommand)]
@@ -227,7 +227,7 @@ async fn all(client: &Client) -> Result<Vec<RepoView>, Error> {
 async fn watch_all(global: &Global, out: &Out, client: &Client, runs: &[String]) -> Result<(), Failure> {
     let (mut verdict, mut stop) = (Ok(()), std::pin::pin!(interrupted()));
     for run in runs {
-        match watch_run(global, out, client, run, true, &mut stop).await {
+        match watch_run(global, out, client, run, WatchOptions::default(), &mut stop).await {
             Err(Failure::NotCompleted) => verdict = Err(Failure::NotCompleted),
             other => other?,
         }

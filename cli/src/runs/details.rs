@@ -47,7 +47,7 @@ pub(super) struct Items {
 pub(super) fn run_text(out: &Out, report: &RunReport, items: &Items) -> String {
     let view = &report.run;
     let first = if view.status.is_terminal() {
-        result_text(view)
+        result_text(view, false)
     } else {
         let why = view
             .waiting_for

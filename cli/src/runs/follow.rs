@@ -9,7 +9,7 @@ use std::{
 use futures::{StreamExt, stream::BoxStream};
 use orc_client::{
     Client, Error,
-    wire::{Event, RunReport, RunView},
+    wire::{Event, RunReport},
 };
 
 use crate::{Failure, output::note};
@@ -24,12 +24,12 @@ const REDRAW_INTERVAL: Duration = Duration::from_millis(500);
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Calls `draw` repeatedly until the run ends. `draw` receives the latest state of the run and the age of
-/// that state.
+/// that state. Returns the last state without drawing it.
 pub(super) async fn follow(
     client: &Client,
     id: &str,
     mut draw: impl FnMut(&RunReport, Duration),
-) -> Result<RunView, Failure> {
+) -> Result<RunReport, Failure> {
     // A limited token cannot read the cluster's events, so the run is polled more often instead.
     let has_events = !client.has_limited_token().await;
     let poll_interval = if has_events { READ_INTERVAL_MAX } else { REDRAW_INTERVAL };
@@ -38,10 +38,10 @@ pub(super) async fn follow(
     let mut view = client.runs().report(id).await?;
     let (mut read_at, mut answered_at, mut due) = (Instant::now(), Instant::now(), false);
     loop {
-        draw(&view, read_at.elapsed());
         if view.run.status.is_terminal() {
-            return Ok(view.run);
+            return Ok(view);
         }
+        draw(&view, read_at.elapsed());
         let pause = if due { READ_INTERVAL_MIN.saturating_sub(read_at.elapsed()) } else { REDRAW_INTERVAL };
         tokio::select! {
             event = next(&mut events) => match event {

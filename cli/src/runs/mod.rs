@@ -14,6 +14,7 @@ mod retry;
 pub(crate) mod start;
 mod transcript;
 mod trial;
+pub(crate) mod watch;
 
 use clap::{Args, Subcommand};
 use orc_client::{
@@ -45,7 +46,7 @@ use crate::{
 };
 use details::{Items, run_text};
 use retry::{RerunArgs, RetryArgs};
-use start::watch_run;
+use watch::{WatchOptions, watch_run};
 
 #[derive(Debug, Subcommand)]
 pub enum RunsCommand {
@@ -68,9 +69,8 @@ pub enum RunsCommand {
     Watch {
         /// Run id, a unique prefix of one, or @last
         id: String,
-        /// Exits with 0 even if the run fails
-        #[arg(long)]
-        no_exit_status: bool,
+        #[command(flatten)]
+        options: WatchOptions,
     },
     /// Shows the logs of a run's tasks, from all nodes
     #[command(
@@ -130,14 +130,17 @@ pub enum RunsCommand {
         data: Option<String>,
     },
     /// Approves a run's pending request
-    #[command(after_help = "Example:\n  orc runs approve @last --comment 'go ahead'")]
+    #[command(hide = true, after_help = "Example:\n  orc runs approve @last --comment 'go ahead'")]
     Approve(RunDecisionArgs),
     /// Rejects a run's pending request
-    #[command(after_help = "Example:\n  orc runs reject @last release --comment 'not on a Friday'")]
+    #[command(
+        hide = true,
+        after_help = "Example:\n  orc runs reject @last release --comment 'not on a Friday'"
+    )]
     Reject(RunDecisionArgs),
     /// Retries a run, or all matching runs. Each retry is a new run that continues from the failed steps
     #[command(
-        after_help = "Examples:\n  orc runs retry @last --watch\n  orc runs retry run_01JD2 --all\n  orc runs retry --status failed --since 1h --all-matching"
+        after_help = "Examples:\n  orc runs retry @last --watch\n  orc runs retry --status failed --since 1h --all-matching"
     )]
     Retry(RetryArgs),
     /// Starts a new run that repeats an earlier one, from its start or from a step
@@ -293,9 +296,17 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RunsCommand) -> Res
             let id = with_timeout(global, ids::run(&client, &id, Access::Read)).await?;
             show_or_watch(global, out, watch, async |out| get(out, &client, &id).await).await
         }
-        RunsCommand::Watch { id, no_exit_status } => {
+        RunsCommand::Watch { id, options } => {
             let id = with_timeout(global, ids::run(&client, &id, Access::Read)).await?;
-            watch_run(global, out, &client, &id, !no_exit_status, interrupted()).await
+            watch_run(
+                global,
+                out,
+                &client,
+                &id,
+                WatchOptions { is_under_way: true, ..options },
+                interrupted(),
+            )
+            .await
         }
         RunsCommand::Logs(args) => with_timeout(global, logs::show_run(out, &client, args)).await,
         RunsCommand::Transcript(args) => with_timeout(global, transcript::show(out, &client, args)).await,

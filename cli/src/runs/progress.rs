@@ -9,7 +9,7 @@ use std::{
 };
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
-use orc_client::wire::{RunReport, RunView, StepDetails, StepStatus, StepView};
+use orc_client::wire::{LogLine, RunReport, RunView, StepDetails, StepStatus, StepView};
 use orc_internal::shown_status::shown_status;
 use serde_json::Value;
 
@@ -32,8 +32,8 @@ const DETAIL_MAX: usize = 70;
 pub(super) struct Progress {
     begun: Instant,
     screen: Option<Screen>,
-    /// The last printed status and attempt of each step, with the child run that tells its rounds apart.
-    printed: HashMap<String, (StepStatus, u32, Option<String>)>,
+    /// The last printed status, activity and attempt of each step, with the child run that tells its rounds apart.
+    printed: HashMap<String, (StepStatus, bool, u32, Option<String>)>,
     /// The manual steps whose command has been printed.
     offered: HashSet<String>,
     printed_status: Option<String>,
@@ -104,6 +104,26 @@ impl Progress {
         }
     }
 
+    /// Prints log lines as `  test │ text`.
+    pub(super) fn print_log(&self, lines: &[LogLine]) {
+        let bar = if is_utf8() { '│' } else { '|' };
+        let shown = lines.iter().map(|line| {
+            let of = line.part.as_ref().or(line.step_id.as_ref()).unwrap_or(&line.node);
+            format!("  {} {}", paint(Color::Grey, &format!("{of} {bar}")), crate::logs::message(line))
+        });
+        if !lines.is_empty() {
+            self.print(&shown.collect::<Vec<_>>().join("\n"));
+        }
+    }
+
+    /// Prints above the lines that are updated in place.
+    pub(super) fn print(&self, text: &str) {
+        match &self.screen {
+            Some(screen) => screen.all.suspend(|| note(text)),
+            None => note(text),
+        }
+    }
+
     /// Removes the lines that are updated in place. The lines of finished steps remain.
     pub(super) fn finish(&mut self) {
         if let Some(screen) = self.screen.take() {
@@ -114,7 +134,7 @@ impl Progress {
 
     fn draw_step(&mut self, step: &StepView, details: Option<&StepDetails>, age: Duration) {
         let round = details.and_then(|details| step.child_run_id.clone().or_else(|| details.run_id.clone()));
-        let now = (step.status.clone(), step.attempts, round);
+        let now = (step.status.clone(), is_active(step), step.attempts, round);
         let changed = self.printed.get(&step.id) != Some(&now);
         let line = self.line(step, details, age);
         match (&mut self.screen, step.status.is_terminal(), is_active(step)) {
@@ -236,7 +256,7 @@ fn is_active(step: &StepView) -> bool {
     use StepStatus::{Evaluating, Retrying, Running, Waiting};
     let reason = step.waiting_for.as_ref().map(|waiting| waiting.reason.as_str());
     matches!(step.status, Evaluating | Retrying | Running | Waiting)
-        || matches!(reason, Some("labels" | "workspace" | "rateLimit"))
+        || matches!(reason, Some("component" | "labels" | "workspace" | "rateLimit"))
 }
 
 /// The text after the name of a step: its result, its worker, or its error.

@@ -85,7 +85,7 @@ pub(super) async fn run(
     ids::remember(&local, handle.id());
     let stop = interrupted();
     start::show_started(out, &local, &compiled.definition.name, started, true).await?;
-    start::watch_run(global, out, &local, handle.id(), true, stop).await?;
+    super::watch_run(global, out, &local, handle.id(), super::WatchOptions::default(), stop).await?;
     with_timeout(global, require_executed(&local, handle.id(), &step)).await
 }
 

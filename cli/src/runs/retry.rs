@@ -7,7 +7,10 @@ use orc_client::{
 };
 use serde_json::{Map, Value};
 
-use super::{RunActionArgs, start::watch_run};
+use super::{
+    RunActionArgs,
+    watch::{WatchOptions, watch_run},
+};
 use crate::{
     Failure, Global, Out,
     args::{ids, inputs::Types, values},
@@ -20,10 +23,10 @@ pub struct RetryArgs {
     #[command(flatten)]
     pub(super) of: RunActionArgs,
     /// Reuses the results of completed steps (the default)
-    #[arg(long, conflicts_with = "all")]
+    #[arg(long, hide = true, conflicts_with = "all")]
     failed_only: bool,
-    /// Runs all steps again
-    #[arg(long, conflicts_with = "all_matching")]
+    /// Reuses no results of the run; a step with `cache` may still find its output
+    #[arg(long, hide = true, conflicts_with = "all_matching")]
     all: bool,
     /// Lets the new run replace newer runs of its concurrency groups, and deploy any commit
     #[arg(long, conflicts_with = "all_matching")]
@@ -117,7 +120,7 @@ pub(super) async fn show(
     if watch {
         let stop = interrupted();
         out.hint(&line);
-        return watch_run(global, out, client, &started.run_id, true, stop).await;
+        return watch_run(global, out, client, &started.run_id, WatchOptions::default(), stop).await;
     }
     out.item(started, &started.run_id, || line)?;
     out.hint(&format!("watch it: orc runs watch {}", started.run_id));

@@ -6,15 +6,14 @@ use std::path::Path;
 use clap::Args;
 use orc_client::{
     Client, RunHandle, RunStatus, Start, Workflow,
-    wire::{LinkedRun, Priority, RunReport, RunStarted, RunView, codes, trace::TraceContext},
+    wire::{LinkedRun, Priority, RunStarted, RunView, codes, trace::TraceContext},
 };
 use orc_domain::{ClusterConfig, Labels};
 use serde_json::{Map, Value, json};
 
 use super::{
-    follow::follow,
-    progress::Progress,
     trial::{self, TriggerArgs},
+    watch::{WatchOptions, watch_run},
 };
 use crate::{
     Failure, Global, Out,
@@ -40,7 +39,7 @@ use orc_workflow::definition::{Compiled, Compiler, duration::format_duration};
 /// Starts a run from a workflow file or a stored workflow.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Examples:\n  orc run examples/ml-training.yaml -i epochs=3 --watch\n  orc run pipeline.yaml --input-file inputs.json --label team=ml --priority high\n  cat pipeline.yaml | orc run - --dry-run\n  orc run .orc/ci.yaml --step test --watch\n  orc run nightly-eval@3 -i depth=2\n  orc run pr-pipeline --trigger-event push --trigger-file push.json"
+    after_help = "Examples:\n  orc run .orc/ci.yaml --watch\n  orc run pipeline.yaml --input-file inputs.json --label team=ml --priority high\n  cat pipeline.yaml | orc run - --dry-run\n  orc run .orc/ci.yaml --step test --watch\n  orc run nightly-eval@3 -i depth=2\n  orc run pr-pipeline --trigger-event push --trigger-file push.json"
 )]
 pub struct RunArgs {
     /// YAML or JSON file (- for stdin), or a stored workflow as NAME or NAME@VERSION
@@ -55,6 +54,9 @@ pub struct RunArgs {
     /// Watches the run until it ends
     #[arg(short, long, conflicts_with = "detach")]
     watch: bool,
+    /// With --watch, shows the steps without their log
+    #[arg(long, requires = "watch")]
+    no_logs: bool,
     /// Returns when the run is accepted (the default)
     #[arg(short, long)]
     detach: bool,
@@ -151,7 +153,15 @@ pub(crate) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(),
     let stop = args.watch.then(interrupted);
     show_started(out, &client, &title, started, args.watch).await?;
     if let Some(stop) = stop {
-        return watch_run(global, out, &client, handle.id(), !args.no_exit_status, stop).await;
+        return watch_run(
+            global,
+            out,
+            &client,
+            handle.id(),
+            WatchOptions { no_exit_status: args.no_exit_status, no_logs: args.no_logs, is_under_way: false },
+            stop,
+        )
+        .await;
     }
     out.hint(&format!("watch it: orc runs watch {}", handle.id()));
     Ok(())
@@ -251,51 +261,9 @@ fn compile_with_inputs(args: &RunArgs) -> Result<(Compiled, Inputs), Failure> {
     Ok((compiled, inputs))
 }
 
-/// Watches a run until it ends or `stop` completes. The progress goes to stderr, the result to stdout.
-pub(crate) async fn watch_run(
-    global: &Global,
-    out: &Out,
-    client: &Client,
-    id: &str,
-    exit_status: bool,
-    stop: impl Future<Output = ()>,
-) -> Result<(), Failure> {
-    let is_quiet = global.quiet || out.is_structured();
-    let mut progress = Progress::new(is_quiet);
-    let mut ended = None;
-    let draw = |report: &RunReport, age: std::time::Duration| {
-        progress.draw(report, age);
-        ended = (!is_quiet && report.run.status.is_terminal()).then(|| report.clone());
-    };
-    let followed = tokio::select! {
-        followed = with_timeout(global, follow(client, id, draw)) => followed,
-        () = stop => Err(Failure::Interrupted),
-    };
-    progress.finish();
-    let view = match followed {
-        Ok(view) => view,
-        Err(failure) => {
-            if matches!(failure, Failure::Interrupted | Failure::Timeout(_)) {
-                note(&format!("the run goes on: orc runs watch {id}   (to end it: orc runs cancel {id})"));
-            }
-            return Err(failure);
-        }
-    };
-    if let Some(report) = &ended {
-        for text in super::highlights::item_summaries_of(client, report).await {
-            note(&text);
-        }
-    }
-    Failure::ignoring_closed_stdout(out.item(&view, id, || result_text(&view)))?;
-    match view.status {
-        RunStatus::Completed => Ok(()),
-        _ if !exit_status => Ok(()),
-        _ => Err(Failure::NotCompleted),
-    }
-}
-
-/// The result of a run: its conclusion, followed by the error or the outputs.
-pub(crate) fn result_text(view: &RunView) -> String {
+/// The result of a run: its conclusion, followed by the error or the outputs. With `has_log`, the
+/// streams of scripts have been shown already.
+pub(crate) fn result_text(view: &RunView, has_log: bool) -> String {
     let status = view.status.as_str();
     let mut word: String = status.replace('_', " ");
     if let Some(first) = word.get_mut(..1) {
@@ -314,9 +282,35 @@ pub(crate) fn result_text(view: &RunView) -> String {
     if let Some(error) = &view.error {
         text.push_str(&format!("\n  {}: {}", error.code, error.message.replace('\n', "\n    ")));
     }
-    let outputs = values::short_json(view.outputs.as_ref(), 2_000);
-    if view.status == RunStatus::Completed && !outputs.is_empty() && outputs != "{}" {
-        text.push_str(&format!("\n  outputs {outputs}"));
+    let mut outputs = view.outputs.as_ref().map_or("null", |raw| raw.get()).to_owned();
+    if has_log
+        && outputs.contains("\"stdout\"")
+        && let Ok(mut value) = orc_workflow::json::parse(&outputs)
+    {
+        outputs = if remove_streams(&mut value) { value.to_string() } else { "null".to_owned() };
+    }
+    if view.status == RunStatus::Completed && !["null", "{}"].contains(&outputs.as_str()) {
+        text.push_str(&format!("\n  outputs {}", values::cut(&outputs, 2_000)));
     }
     text
+}
+
+/// Removes the fields that every script has from its output, also inside a block or a list of items. Returns whether
+/// anything else is left.
+fn remove_streams(output: &mut Value) -> bool {
+    const OF_SCRIPT: [&str; 6] = ["exitCode", "stdout", "stderr", "truncated", "testReport", "cacheHit"];
+    match output {
+        Value::Object(fields) if OF_SCRIPT[..3].iter().all(|name| fields.contains_key(*name)) => {
+            fields.retain(|name, _| !OF_SCRIPT.contains(&name.as_str()));
+            !fields.is_empty()
+        }
+        Value::Object(fields) if !fields.is_empty() => {
+            fields.retain(|_, inner| remove_streams(inner));
+            !fields.is_empty()
+        }
+        Value::Array(items) if !items.is_empty() => {
+            items.iter_mut().map(remove_streams).filter(|is_left| *is_left).count() > 0
+        }
+        _ => true,
+    }
 }

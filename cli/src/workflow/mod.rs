@@ -67,6 +67,7 @@ pub struct ValidateArgs {
 pub enum WorkflowCommand {
     /// Reports all errors in workflow files, with line and column
     #[command(
+        hide = true,
         after_help = "Examples:\n  orc workflow validate examples/*.yaml\n  orc workflow validate pipeline.yaml -o json"
     )]
     Validate(ValidateArgs),
@@ -202,6 +203,13 @@ pub(crate) fn validate(out: &Out, args: ValidateArgs) -> Result<(), Failure> {
             }
             Ok(compiled) => {
                 Failure::ignoring_closed_stdout(out.line(&format!("{file}: valid, {}", summary(&compiled))))?;
+                if compiled
+                    .definition
+                    .all_steps()
+                    .any(|step| step.action().is_some_and(|action| &**action == "run"))
+                {
+                    out.hint(&kind_hint(&compiled));
+                }
                 // No edit of the file could silence a warning about this.
                 if compiled.triggers.names_tags() && !compiled.secrets.is_empty() {
                     out.hint("  hint: a tag gets secrets only if it is trusted: run `orc repo set REPO --tags PATTERN` once");
@@ -304,6 +312,16 @@ fn summary(compiled: &Compiled) -> String {
     let words = [compiled.mode.name()].into_iter().chain(outline::handlers(definition).into_keys());
     let steps = crate::args::values::counted(definition.steps.len(), "step", "steps");
     format!("{steps}, {}", words.collect::<Vec<_>>().join(", "))
+}
+
+/// The same steps have other defaults in the file of a repository.
+fn kind_hint(compiled: &Compiled) -> String {
+    let kind = if compiled.is_of_repository {
+        "the file of a repository: by default, scripts run once, in Bash, in one checkout of the commit"
+    } else {
+        "a workflow without a repository: by default, a script is tried three times, in `sh`, in an empty folder"
+    };
+    format!("  read as {kind}")
 }
 
 fn check(file: &str, text: &[u8]) -> Checked {

@@ -24,7 +24,11 @@ fn assert_harmless(command: &str, screen: &str) {
     for control in ["\u{202e}", "\x1b]", "\x07", "\x1b[2J", "\u{9b}", "\rC", "\x1b[8m"] {
         assert!(!screen.contains(control), "orc {command} prints {control:?}: {screen:?}");
     }
-    assert_eq!(screen.contains(COLOR), command.starts_with("logs"), "orc {command}: {screen:?}");
+    assert_eq!(
+        screen.contains(COLOR),
+        command.starts_with("logs") || command.contains("watch"),
+        "orc {command}: {screen:?}"
+    );
 }
 
 async fn check(node: &NodeClient, run: &str, commands: &[&str]) {

@@ -161,3 +161,29 @@ async fn on_a_terminal_a_run_is_redrawn_in_place() {
     orc(&node, &["runs", "terminate", &id]).await;
     assert_eq!(left.end().await.0, Some(3));
 }
+
+#[tokio::test]
+async fn a_watched_run_shows_the_log_while_its_script_runs() {
+    let (process, folder) = (super::dedicated_node().await, tempdir().expect("a folder"));
+    let (node, gate) = (process.client(), folder.path().join("gate"));
+    let script = format!(
+        "echo early; until [ -e {} ]; do sleep 0.05; done; seq 3000; echo v=1 >> $ORC_OUTPUT",
+        gate.display()
+    );
+    let path =
+        file(&folder, "a.json", &json!({"name": "A", "steps": [{"id": "test", "run": script}]}).to_string());
+    let mut watching = RunningCommand::new(&node, &["run", &path, "--watch"]);
+    watching.wait_for_stderr("no connected").await;
+    let _worker = RunningCommand::new(&node, &["worker", "--allow", "run"]);
+    watching.wait_for_stderr("test │ early").await;
+    std::fs::write(gate, "").expect("a file");
+    let (code, result, log) = watching.end().await;
+    assert_eq!((code, log.matches("test │").count()), (Some(0), 3000), "{result}");
+    assert!(result.trim_end().ends_with(r#"outputs {"v":1}"#), "{result}");
+
+    let again =
+        text(&ended(&node, &["runs", "watch", &orc(&node, &["runs", "list", "-q"]).await]).await.stderr);
+    assert_eq!(again.matches("test │").count(), 20, "{again}");
+    let silent = ended(&node, &["run", &path, "--watch", "--no-logs"]).await;
+    assert!(!text(&silent.stderr).contains('│') && text(&silent.stdout).contains("exitCode"));
+}
