@@ -139,16 +139,12 @@ NOT_RUN = {
     ],
     "docs/benchmarks.md": [NotRun("orc bench|perf ", "profiles the whole machine under full load")],
     "docs/agents/best-of-several.md": [NotRun("name: Best", "needs a host and an agent", check_workflow)],
-    "docs/agents/landing.md": [NotRun("name: Merge queue", "needs a host; see tests/interop", check_workflow)],
+    "docs/agents/landing.md": [NotRun("(?s).*ci/jenkins", "needs other checks; see tests/interop", check_workflow)],
     "docs/agents/reviews.md": [NotRun("name: Review", "needs a host; see tests/interop", check_workflow)],
     "docs/guides/artifacts.md": [NotRun("name: test", "needs a repository and its crates", check_workflow)],
     "docs/guides/checkout.md": [NotRun("orc .*acme/shop", "needs a host; tests/interop runs it against Gitea")],
     "docs/guides/pods.md": [NotRun("name: Test in", "needs Kubernetes and images from a registry", check_workflow)],
     "docs/guides/containers.md": [NotRun("name: Test in", "needs images from a registry", check_workflow)],
-    "docs/guides/jobs.md": [
-        NotRun("name: Release", "needs a project that publishes", check_workflow),
-        NotRun("orc runs release", "needs a worker that is cut off; see tests/interop"),
-    ],
     "docs/guides/services.md": [NotRun("name: Served", "opens a port of its own; see tests/interop", check_workflow)],
     "docs/guides/tools.md": [NotRun("name: Versions", "downloads toolchains; see tests/interop", check_workflow)],
     "docs/guides/environments.md": [

@@ -182,6 +182,10 @@ class Sandbox:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(self.localize(text), encoding="utf-8")
 
+    def save_program(self, name: str, script: str) -> None:
+        self.save(name, f"#!/bin/sh\n{script}\n")
+        (self.folder / name).chmod(0o755)
+
     def copy_examples(self) -> None:
         shutil.copytree(ROOT / "examples", self.folder / "examples")
         self.save("examples/parallel-ci.yaml", (ROOT / "examples/parallel-ci.yaml").read_text(encoding="utf-8"))

@@ -7,10 +7,13 @@ import json
 import re
 import shlex
 import shutil
+import sys
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from compare import require_shape
+from gitea import Gitea
 from network import BINARY, TEXT, start_mock_service, websocket_exchange
 from not_run import source
 from pages import ROOT, require
@@ -26,6 +29,12 @@ JOIN = "--join 10.0.0.1:7520"
 
 def page(name: str) -> Callable[[Scenario], Scenario]:
     return lambda scenario: SCENARIOS.setdefault(name, scenario)
+
+
+def make_repository(session: Session) -> None:
+    """Turns the working folder into a repository, and commits its files."""
+    session.sandbox.save("../.gitconfig", "[user]\nname = Ann\nemail = ann@example.test\n")
+    session.run("git init --quiet --initial-branch main && git add . && git commit --quiet --allow-empty -m First")
 
 
 def invitation(session: Session, command: str) -> str:
@@ -210,14 +219,12 @@ def messages(session: Session) -> None:
 
 @page("docs/guides/retries.md")
 def retries(session: Session) -> None:
-    session.sandbox.stub("./fetch.sh", "./deploy.sh", "./smoke-test.sh")
-    session.sandbox.stub("./rollback.sh", "./report.sh", "./release-machine.sh")
     session.start_dev("--set cluster.workflow.retryDelay=1ms")
-    session.run_workflow("Flaky")
-
-    session.run(": > ~/calls; : > ~/fail-smoke-test.sh")
-    session.run(f"orc run {session.save_workflow('Deploy')} --watch", exit_code=RUN_FAILED)
-    session.run("cat ~/calls", "deploy.sh\n" + "smoke-test.sh\n" * 3 + "rollback.sh\nreport.sh\nrelease-machine.sh\n")
+    for name in ("upload", "deploy"):
+        session.follow(before=f"orc run {name}.yaml")
+        session.run(session.take(f"orc run {name}.yaml"), exit_code=RUN_FAILED)
+        session.run("orc runs explain @last", "the server is down" if name == "upload" else "smoke")
+    session.follow(before="Bad nap")
     session.run_inline("orc runs cancel --workflow")
 
 
@@ -238,6 +245,61 @@ def scripts(session: Session) -> None:
 
 
 @page("docs/guides/jobs.md")
+def jobs(session: Session) -> None:
+    make_repository(session)
+    session.follow(before="--name second")
+    session.wait_for("orc runs logs @last", "testing")
+    session.background[-1].kill()
+    session.follow()
+    builds = re.findall(r"^\[(\w+) .* build (\d+)$", session.run("orc runs logs @last"), re.MULTILINE)
+    steps = [step for step, _ in builds]
+    require(steps == ["build", "build", "publish"] and builds[1][1] == builds[2][1], f"the log has {builds}")
+
+
+@page("docs/agents/acp.md")
+def acp(session: Session) -> None:
+    session.sandbox.save_program(
+        "../bin/gemini", f"exec {shlex.join([sys.executable, str(FIXTURES / 'acp_agent.py')])}"
+    )
+    session.start_dev()
+    session.follow()
+    session.run("orc runs transcript @last", "agent: Done.")
+
+
+@page("docs/agents/landing.md")
+def landing(session: Session) -> None:
+    """Two pull requests pass the tests alone, but not together. Only the first one lands."""
+
+    def require_tested(branch: str) -> None:
+        statuses = host.call("ann", "GET", f"/repos/acme/shop/commits/{branch}/statuses")
+        results = [(status["context"], status["status"]) for status in statuses]
+        require(("orc/ci.yaml (pull request)", "success") in results, f"{branch} has {results}")
+
+    host = Gitea(session)
+    pulls, comments = "/repos/acme/shop/pulls", "/repos/acme/shop/issues/{}/comments"
+    session.start_dev()
+    session.sandbox.save(".orc/ci.yaml", "name: CI\nsteps: [{ id: test, run: test ! -e one || test ! -e two }]\n")
+    make_repository(session)
+    session.run(f"git config http.extraHeader 'authorization: token {host.tokens['ann']}'")
+    session.run(f"git remote add origin {host.url} && git push --set-upstream origin main")
+    session.follow(before="orc repo add")
+    session.run(f"ORC_REPO_TOKEN={host.tokens['acme']} " + session.take("orc repo add").replace("URL", host.url))
+    for name in ("one", "two"):
+        session.run(f"git switch -c {name} main && : > {name} && git add {name} && git commit -m {name}")
+        session.run(f"git push origin {name}")
+        eventually(partial(host.call, "ann", "POST", pulls, {"title": name, "head": name, "base": "main"}))
+        eventually(partial(require_tested, name))
+
+    host.call("ann", "POST", comments.format(1), {"body": "/orc merge"})
+    eventually(lambda: require(host.call("ann", "GET", f"{pulls}/1")["merged"], "the first one is not merged"))
+    host.call("ann", "POST", comments.format(2), {"body": "/orc merge"})
+    session.wait_for_completed_runs("acme/shop/.orc/merge.yaml", 2)
+    replies = [comment["body"] for comment in host.call("ann", "GET", comments.format(2))]
+    require(any("orc/ci.yaml" in reply for reply in replies), f"no comment names the failed check: {replies}")
+    files = session.run("git fetch --quiet && git ls-tree --name-only origin/main").split()
+    require("one" in files and "two" not in files, f"the default branch has {files}")
+
+
 @page("docs/guides/workspaces.md")
 def workspaces(session: Session) -> None:
     session.start_dev()
