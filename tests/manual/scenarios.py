@@ -110,8 +110,9 @@ def control_flow(session: Session) -> None:
 @page("docs/guides/approvals.md")
 def approvals(session: Session) -> None:
     session.start_dev()
-    session.follow(before="orc runs approve")
-    session.wait_for("orc approval list", "Deploy to production?")
+    session.follow(before="orc run promote.yaml")
+    session.follow(before="id=$(")
+    session.wait_for("orc approval list", "Promote this build?")
 
 
 @page("docs/guides/events.md")
