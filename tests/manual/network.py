@@ -11,7 +11,7 @@ from sandbox import POLL_SECONDS, TIMEOUT_SECONDS, Sandbox
 TEXT, BINARY, CLOSE = 1, 2, 8
 
 
-def start_mock_service(sandbox: Sandbox) -> list[str]:
+def start_mock_service(sandbox: Sandbox, address: str = "127.0.0.1") -> list[str]:
     """Stands in for the service on port 9000 of the examples. The returned list collects the request headers."""
     requests: list[str] = []
 
@@ -25,11 +25,11 @@ def start_mock_service(sandbox: Sandbox) -> list[str]:
 
         do_POST = do_GET
 
-    server = sandbox.cleanup.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), Handler))
+    server = sandbox.cleanup.enter_context(ThreadingHTTPServer((address, 0), Handler))
     threading.Thread(target=server.serve_forever, args=[POLL_SECONDS]).start()
     sandbox.cleanup.callback(server.shutdown)
     for host in ("localhost", "127.0.0.1"):
-        sandbox.addresses[f"{host}:9000"] = f"127.0.0.1:{server.server_port}"
+        sandbox.addresses[f"{host}:9000"] = f"{address}:{server.server_port}"
     return requests
 
 

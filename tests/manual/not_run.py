@@ -143,20 +143,19 @@ NOT_RUN = {
     "docs/agents/reviews.md": [NotRun("name: Review", "needs a host; see tests/interop", check_workflow)],
     "docs/guides/artifacts.md": [NotRun("name: test", "needs a repository and its crates", check_workflow)],
     "docs/guides/checkout.md": [NotRun("orc .*acme/shop", "needs a host; tests/interop runs it against Gitea")],
-    "docs/guides/pods.md": [NotRun("name: Test in", "needs Kubernetes and images from a registry", check_workflow)],
-    "docs/guides/containers.md": [NotRun("name: Test in", "needs images from a registry", check_workflow)],
-    "docs/guides/services.md": [NotRun("name: Served", "opens a port of its own; see tests/interop", check_workflow)],
-    "docs/guides/tools.md": [NotRun("name: Versions", "downloads toolchains; see tests/interop", check_workflow)],
-    "docs/guides/environments.md": [
-        NotRun("orc .*acme/shop", "needs a host; tests/interop runs such commands against Gitea"),
-        NotRun("name: Deploy", "needs a project that deploys", check_workflow),
+    "docs/guides/pods.md": [
+        NotRun("name: Test in", "needs Kubernetes and images from a registry", check_workflow),
+        NotRun("orc run", "needs Kubernetes"),
+    ],
+    "docs/guides/containers.md": [
+        NotRun("name: Test in", "needs images from a registry", check_workflow),
+        NotRun("orc ", "needs a container engine"),
+    ],
+    "docs/guides/tools.md": [
+        NotRun("name: Versions", "downloads toolchains; see tests/interop", check_workflow),
+        NotRun("orc run", "downloads toolchains"),
     ],
     "docs/guides/github-actions.md": [NotRun("name: CI", "needs images from a registry", check_workflow)],
-    "docs/guides/identity-tokens.md": [
-        NotRun("orc identity", "names an issuer; tests/interop runs such commands", None),
-        NotRun("orc .*acme/shop", "needs a host; tests/interop runs such commands against Gitea"),
-        NotRun("name: Deploy", "needs a cloud", check_workflow),
-    ],
     "docs/guides/messages.md": [RUST],
     "docs/guides/older-ways.md": [NotRun("name: ", "is run by tests/interop", check_workflow)],
     "docs/guides/repositories.md": [NotRun("name: Test and", "needs a Python project and images", check_workflow)],
@@ -168,7 +167,7 @@ NOT_RUN = {
         NotRun("orc .*https:", "names a host; tests/interop runs such commands against Gitea", None),
         NotRun("orc ", "needs a provider; tests/interop runs such commands against Gitea"),
     ],
-    "docs/guides/teams.md": [NotRun("orc |ORC_TOKEN=", "needs connected repositories; see tests/interop")],
+    "docs/guides/teams.md": [NotRun("orc (?!token create web )|ORC_TOKEN=", "needs a git host; see tests/interop")],
     "docs/guides/workers.md": [RUST],
     "docs/integrations/postgresql.md": [
         NotRun("docker compose", "needs an image from a registry"),
@@ -184,8 +183,6 @@ NOT_RUN = {
         NotRun("sudo ip6?tables ", "changes the machine's firewall", None),
         NotRun("agentapi |orc worker", "needs an AgentAPI server; tests/interop uses a double", None),
     ],
-    "docs/agents/checks-and-questions.md": [NotRun("name: ", "needs an agent and a model", check_workflow)],
-    "docs/agents/conversations.md": [NotRun("name: ", "needs an agent and a model", check_workflow)],
     "docs/integrations/mcp.md": [
         NotRun("claude mcp", "needs Claude Code"),
         NotRun("{", "needs a host; tests/interop starts the server in the same way", check_mcp_settings),

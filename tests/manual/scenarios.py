@@ -3,6 +3,7 @@
 Files and commands that a scenario does not handle are saved and run after it, in the order of the page.
 """
 
+import base64
 import json
 import re
 import shlex
@@ -35,6 +36,17 @@ def make_repository(session: Session) -> None:
     """Turns the working folder into a repository, and commits its files."""
     session.sandbox.save("../.gitconfig", "[user]\nname = Ann\nemail = ann@example.test\n")
     session.run("git init --quiet --initial-branch main && git add . && git commit --quiet --allow-empty -m First")
+
+
+def connect_repository(session: Session, name: str) -> None:
+    make_repository(session)
+    session.run(f"orc repo add . --name {name} --poll 1s")
+
+
+def start_dev_with_access(session: Session) -> None:
+    """Later commands have the role `admin`."""
+    session.start("orc dev --access on --data-dir ../cluster")
+    session.run('eval "$(orc --local ../cluster/node-1 token create ann --role admin --export 2> /dev/null)"')
 
 
 def invitation(session: Session, command: str) -> str:
@@ -99,6 +111,10 @@ def start(session: Session) -> None:
 @page("docs/guides/control-flow.md")
 def control_flow(session: Session) -> None:
     session.start_dev()
+    session.follow(before="publish=true")
+    require("publishing" not in session.run("orc runs logs @last", "linting"), "`publish` was not skipped")
+    session.follow(before="name: Migrate")
+    session.run("orc runs logs @last", "publishing")
     session.sandbox.stub("./copy.sh", "./switch.sh", "./get.sh", "make")
     for script, output in (("verify.sh", "rows=3"), ("changed.sh", "changed=no")):
         session.sandbox.save(script, f'#!/bin/sh\necho {output} >> "$ORC_OUTPUT"\n')
@@ -229,6 +245,105 @@ def retries(session: Session) -> None:
     session.run_inline("orc runs cancel --workflow")
 
 
+@page("docs/guides/checkout.md")
+def checkout(session: Session) -> None:
+    make_repository(session)
+    session.run("git commit --quiet --allow-empty -m Second")
+    session.start_dev()
+    session.follow()
+    session.run("orc runs logs @last", "First")
+
+
+@page("docs/guides/environments.md")
+def environments(session: Session) -> None:
+    session.sandbox.save_program("../bin/make", "mkdir dist && echo app > dist/app")
+    session.sandbox.save_program("deploy.sh", f'test "$TOKEN" = {SECRETS["DEPLOY_TOKEN"]} && cat "$1/app"')
+    session.sandbox.environment |= SECRETS
+    session.start("orc dev")
+    connect_repository(session, "acme/shop")
+    session.follow()
+    session.run("git add .orc && git commit -m Deploy")
+    session.wait_for("orc approval list", "production")
+    session.run('orc approval approve "$(orc approval list --quiet)" --by ann')
+    session.wait_for("orc runs logs @last --step deploy", "app")
+
+
+@page("docs/guides/identity-tokens.md")
+def identity_tokens(session: Session) -> None:
+    # The issuer is only a name in the tokens. No program calls it.
+    session.sandbox.addresses["id.example.test"] = "id.example.test"
+    session.sandbox.allow("mktemp", "rm")
+    session.sandbox.save_program("deploy.sh", 'cat "$AWS_WEB_IDENTITY_TOKEN_FILE" > ~/identity')
+    start_dev_with_access(session)
+    connect_repository(session, "acme/shop")
+    session.follow()
+    session.run("git add .orc && git commit -m Deploy")
+    session.wait_for("cat ~/identity", ".")
+    claims = json.loads(base64.urlsafe_b64decode(session.run("cut -d . -f 2 ~/identity").strip() + "=="))
+    require(claims["aud"] == "sts.amazonaws.com" and claims["sub"].endswith(":environment:production"), str(claims))
+
+
+@page("docs/guides/teams.md")
+def teams(session: Session) -> None:
+    start_dev_with_access(session)
+    connect_repository(session, "web/shop")
+    session.run("git clone --quiet . ../api && orc repo add ../api --name billing/api --poll 1s")
+    session.run(session.take("orc token create web ") + " --out web.token")
+    visible = session.run("env -u ORC_TOKEN ORC_TOKEN_FILE=web.token orc repo list --quiet").split()
+    require(visible == ["web/shop"], f"the token sees {visible}")
+
+
+@page("docs/guides/services.md")
+def services(session: Session) -> None:
+    # The service listens on a free port that its worker has chosen.
+    session.sandbox.addresses["127.0.0.1"] = "127.0.0.1"
+    session.start_dev()
+
+
+@page("docs/agents/changes.md")
+def changes(session: Session) -> None:
+    session.start_dev()
+
+
+@page("docs/agents/checks-and-questions.md")
+def checks(session: Session) -> None:
+    """The agent needs a second try."""
+    session.sandbox.allow("grep")
+    session.sandbox.stub("claude")
+    session.sandbox.save("../agent-work", "test -e greet.sh && echo 'echo hello' > greet.sh || : > greet.sh")
+    session.start_dev()
+    session.follow()
+    session.run("orc runs get @last -o json", '"runs": 2')
+
+
+@page("docs/agents/conversations.md")
+def conversations(session: Session) -> None:
+    session.sandbox.stub("claude")
+    session.sandbox.save("../agent-work", 'echo "$*" >> "$HOME/arguments"')
+    session.start_dev()
+    session.follow()
+    resumed = ["--resume" in line for line in session.run("cat ~/arguments").splitlines()]
+    require(resumed == [False, True], f"only the second call should continue a session: {resumed}")
+
+
+@page("docs/agents/network.md")
+def sandbox_network(session: Session) -> None:
+    """A mock stands in for the registry. It is not on 127.0.0.1, which in a sandbox is the sandbox itself."""
+    session.sandbox.allow_confined_steps()
+    requests = start_mock_service(session.sandbox, "127.0.0.2")
+    mock = session.sandbox.addresses["localhost:9000"]
+    session.start_dev(f"--allow-private-host {mock}")
+    file = session.take("name: Fetch").replace("https:", "http:").replace("registry.npmjs.org", mock)
+    session.sandbox.save("fetch.yaml", file)
+    session.follow()
+    session.run("orc runs logs @last", "reached")
+    session.sandbox.save(
+        "closed.yaml", re.sub("sandbox: .*", "sandbox: { hosts: [other.test] }\ndefaults: { retry: 1 }", file)
+    )
+    session.run("orc run closed.yaml --watch", "403", exit_code=RUN_FAILED)
+    require(len(requests) == 1, f"the mock has received {requests}")
+
+
 @page("docs/guides/schedules.md")
 def schedules(session: Session) -> None:
     session.start_dev()
@@ -344,8 +459,9 @@ def workers(session: Session) -> None:
 
 @page("docs/guides/workflows.md")
 def workflows(session: Session) -> None:
-    session.sandbox.copy_examples()
     session.start_dev()
+    session.follow()
+    session.run("orc runs logs @last", "reporting")
 
 
 @page("docs/integrations/opentelemetry.md")
