@@ -1,4 +1,4 @@
-//! `repo.merge`: merges the commit that an approval has shown, and no other. See decisions 079 and 100.
+//! `repo.merge`: merges the commit that an approval has shown, and no other. See decisions 079 and 116.
 
 use std::time::Duration;
 
