@@ -1,5 +1,5 @@
 //! Workflow files and the expressions in them: parser, compiler, triggers, expressions and cron schedules.
-//! Nothing here needs a running node, so `orc workflow validate` works offline.
+//! Nothing here needs a running node, so `orc validate` works offline.
 
 mod cache;
 pub mod calendar;
