@@ -64,6 +64,10 @@ pub struct RunReport {
     /// The journal of each step that has recorded an entry, keyed by path.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub journals: BTreeMap<String, JournalRef>,
+    /// What other runs of the same file say about the failed tests. Only `GET /runs/{id}` has it, for an ended run of
+    /// a repository.
+    #[serde(default, rename = "testHistory", skip_serializing_if = "Vec::is_empty")]
+    pub test_history: Vec<crate::TestComparison>,
 }
 
 /// A failed step, which may be inside items, blocks and called workflows.
@@ -115,6 +119,7 @@ impl RunReport {
             guessed_steps: BTreeSet::new(),
             warnings: Vec::new(),
             journals: BTreeMap::new(),
+            test_history: Vec::new(),
         }
     }
 
@@ -165,6 +170,8 @@ impl<'de> Deserialize<'de> for RunReport {
             warnings: Vec<String>,
             #[serde(default)]
             journals: BTreeMap<String, JournalRef>,
+            #[serde(default, rename = "testHistory")]
+            test_history: Vec<crate::TestComparison>,
         }
         let text = Raw::deserialize(deserializer)?;
         let added: Added = serde_json::from_str(text.get()).map_err(Error::custom)?;
@@ -185,6 +192,7 @@ impl<'de> Deserialize<'de> for RunReport {
             guessed_steps: added.guessed_steps,
             warnings: added.warnings,
             journals: added.journals,
+            test_history: added.test_history,
         })
     }
 }

@@ -29,6 +29,25 @@ pub struct FailedTest {
     pub message: String,
 }
 
+/// The result that tests have in another run of the same file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct TestComparison {
+    /// The other run.
+    pub run_id: String,
+    /// The target or default branch, if the other run is its newest one. Without a branch, the other run has the same
+    /// commit and the opposite result, so the tests are flaky.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub branch: Option<String>,
+    /// Whether the step of the tests has passed in the other run. A test that this commit adds does not exist on the
+    /// branch.
+    pub has_passed: bool,
+    /// The names of the tests, as plain text from the tested code.
+    pub tests: Vec<String>,
+}
+
 impl TestReport {
     /// The field of a step's output that has the report.
     pub const OUTPUT: &str = "testReport";

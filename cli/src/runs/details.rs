@@ -64,7 +64,7 @@ pub(super) fn run_text(out: &Out, report: &RunReport, items: &Items) -> String {
     let mut relations = relations(view);
     relations.extend(report.git.iter().map(|git| format!("\n  {}", crate::repo::text::commit(git))));
     relations.extend(pipeline::run_lines(report).iter().map(|line| format!("\n  {line}")));
-    relations.extend(super::highlights::retried_lines(report).map(|line| format!("\n  {line}")));
+    relations.extend(super::highlights::history_lines(report).map(|line| format!("\n  {line}")));
     relations.extend(report.warnings.iter().map(|warning| format!("\n  warning: {warning}")));
     let mut items = items_text(out, items);
     items.extend(report.steps().filter_map(super::highlights::summary).map(|text| format!("\n{text}")));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use orc_client::{
     Client,
-    wire::{LogsQuery, RunReport, StepView},
+    wire::{LogsQuery, RunReport, StepView, TestComparison},
 };
 use serde::Deserialize;
 
@@ -25,9 +25,25 @@ const SUMMARY_LINES: usize = 20;
 const SUMMARY_ITEMS_MAX: usize = 20;
 const SUMMARY_WAIT_MAX: Duration = Duration::from_secs(5);
 
-pub(super) fn retried_lines(report: &RunReport) -> impl Iterator<Item = String> {
-    let steps = report.retried_steps.iter();
-    steps.map(|(path, attempt)| paint(Color::Yellow, &format!("{path} passed only on attempt {attempt}")))
+/// Says which steps and tests have another result in another attempt or run.
+pub(super) fn history_lines(report: &RunReport) -> impl Iterator<Item = String> {
+    let steps =
+        report.retried_steps.iter().map(|(path, attempt)| format!("{path} passed only on attempt {attempt}"));
+    steps.chain(report.test_history.iter().map(compared)).map(|line| paint(Color::Yellow, &visible(&line)))
+}
+
+fn compared(other: &TestComparison) -> String {
+    let (first, run) = (other.tests.first().map_or("", String::as_str), &other.run_id);
+    let tests = match other.tests.len() {
+        0 | 1 => first.to_owned(),
+        count => format!("{first} and {} more", count - 1),
+    };
+    match (&other.branch, other.has_passed) {
+        (None, true) => format!("flaky: {tests} passed on the same commit, in {run}"),
+        (None, false) => format!("flaky: {tests} failed on the same commit, in {run}"),
+        (Some(branch), true) => format!("the newest run of {branch} passed this step: {run}"),
+        (Some(branch), false) => format!("{tests} also failed on {branch}, in {run}"),
+    }
 }
 
 /// The beginning of a step's output `summary`, after an empty line.
@@ -89,7 +105,7 @@ pub(super) async fn explain(out: &Out, client: &Client, id: &str) -> Result<(), 
     let mut lines = vec![explain::text(out, &explanation)];
     if !out.is_structured() {
         let report = client.runs().report(id).await?;
-        lines.extend(retried_lines(&report).map(|line| format!("  {line}")));
+        lines.extend(history_lines(&report).map(|line| format!("  {line}")));
         lines.extend(report.steps().filter(|step| step.error.is_some()).filter_map(summary));
         lines.extend(failed_tests(&report));
         lines.extend(last_lines(client, &report).await);

@@ -99,7 +99,7 @@ impl Progress {
         self.draw_run(&report.run);
         if report.run.status.is_terminal() {
             self.finish();
-            super::highlights::retried_lines(report).for_each(|line| note(&line));
+            super::highlights::history_lines(report).for_each(|line| note(&line));
             report.steps().filter_map(super::highlights::summary).for_each(|text| note(&text));
         }
     }

@@ -16,6 +16,7 @@ pub mod report;
 pub mod start;
 mod step_task;
 pub mod steps;
+mod test_history;
 pub mod trace;
 pub mod wait_any;
 
@@ -60,6 +61,7 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let mut report = gateway.show_run(&call, &run).await?;
     report.warnings = gateway.cluster.run_warnings(&run).await?;
     report.warnings.extend(orc_services::budgets::cost_warning(&gateway.cluster, id));
+    report.test_history = Box::pin(gateway.test_history(&call, &run, &report)).await?;
     Ok(Reply::json(&report))
 }
 

@@ -1,4 +1,4 @@
-// The step that made a run fail, the steps that passed only on a later attempt, and the warnings of its file.
+// The step that made a run fail, other results of its steps and tests, and the warnings of its file.
 
 import { useQuery } from '../../api/query';
 import type { Api } from '../../api/types';
@@ -84,6 +84,31 @@ export function RetriedSteps({ run }: { run: Report }) {
   return (
     <Notice tone="warn">
       {steps.map(([path, attempt]) => `${path} passed only on attempt ${attempt}.`).join(' ')}
+    </Notice>
+  );
+}
+
+export function TestHistory({ run }: { run: Report }) {
+  if (!run.testHistory?.length) return null;
+  return (
+    <Notice tone="warn">
+      <div data-testid="test-history">
+        {run.testHistory.map(({ runId, branch, hasPassed, tests }) => {
+          const names = (
+            <>
+              <code>{tests[0]}</code>
+              {tests.length > 1 && ` and ${counted(tests.length - 1, 'more test')}`}
+            </>
+          );
+          return (
+            <p key={runId}>
+              {!branch && <>Flaky: {names} {hasPassed ? 'passed' : 'failed'} on the same commit</>}
+              {branch && (hasPassed ? `The newest run of ${branch} passed this step` : <>{names} also failed on {branch}</>)}
+              , in <RunLink id={runId} />.
+            </p>
+          );
+        })}
+      </div>
     </Notice>
   );
 }

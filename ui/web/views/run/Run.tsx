@@ -22,7 +22,7 @@ import { ChildrenTab } from './ChildrenTab';
 import { DataTab } from './DataTab';
 import { DefinitionTab } from './DefinitionTab';
 import { EventsTab } from './EventsTab';
-import { FailureBanner, LastLines, RetriedSteps, Warnings } from './Highlights';
+import { FailureBanner, LastLines, RetriedSteps, TestHistory, Warnings } from './Highlights';
 import { type LoadedRun, loadRun } from './load';
 import { RunActions } from './RunActions';
 import { RunFacts } from './RunFacts';
@@ -102,6 +102,7 @@ function Body({ run, steps, failed, explanation, approvals, isCall }: LoadedRun 
         )
       )}
       <RetriedSteps run={run} />
+      <TestHistory run={run} />
       <Warnings run={run} />
       {approvals.map((approval) => (
         <Card key={approval.id}>
