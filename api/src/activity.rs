@@ -23,8 +23,11 @@ pub struct ActivityQuery {
 #[non_exhaustive]
 pub struct Activity {
     /// The start of the period that was counted. It is later than the start of the window if the node has
-    /// started since then.
+    /// started since then, and has found no earlier runs or more than 10,000.
     pub since: Timestamp,
+    /// The node's start, if it is later than `since`. Attempts are counted only from then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attempts_since: Option<Timestamp>,
     /// The length of each bucket in milliseconds.
     pub bucket_ms: u64,
     /// The buckets without gaps, oldest first. The last one contains the current time.

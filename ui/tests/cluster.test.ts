@@ -44,6 +44,8 @@ test('leadership moves to the chosen node, and the page lists both terms', async
   await expect.poll(async () => (await status()).leader).toBe(next);
   const leaders = page.getByRole('table', { name: 'Terms' }).getByRole('cell', { name: 'node-' });
   await expect.poll(() => leaders.allTextContents()).toEqual([next, before]);
+  await page.reload();
+  await expect.poll(() => leaders.allTextContents()).toEqual([next, before]);
 });
 
 test('a snapshot is taken from a phone', async () => {

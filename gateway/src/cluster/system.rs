@@ -89,7 +89,7 @@ pub async fn activity(gateway: Arc<Gateway>, call: Call) -> Answered {
             )));
         }
     };
-    let activity = gateway.metrics.activity().report(window, gateway.cluster.now());
+    let activity = gateway.metrics.activity_in(window, &gateway.cluster).await?;
     Ok(Reply::json(&activity))
 }
 

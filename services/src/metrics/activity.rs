@@ -1,15 +1,25 @@
 //! Keeps one day of throughput by the minute, and the results of each component's attempts. The counts are in
-//! memory, so they begin when the node starts.
+//! memory. The first reader adds the runs that ended before the node's start, from the stored ones.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use orc_api::{Activity, ActivityBucket};
-use orc_domain::{ComponentId, RunStatus, Timestamp};
+use orc_domain::{ComponentId, RunId, RunStatus, Timestamp};
+use orc_raft::{
+    error::ReadError,
+    store::{Order, Place, Query},
+};
+
+use super::Metrics;
+use crate::replica::Cluster;
 
 const MINUTE_MS: u64 = 60_000;
 const MINUTES_KEPT: u64 = 24 * 60;
 /// The attempts of further components are not counted.
 const COMPONENTS_MAX: usize = 100_000;
+/// The stored runs are read in this many pages at most. With more runs, the counts cover a shorter time.
+const EARLIER_PAGES_MAX: usize = 20;
+const PAGE_RUNS: usize = 500;
 
 /// A period that ends now, divided into buckets.
 #[derive(Debug, Clone, Copy)]
@@ -27,6 +37,8 @@ impl Window {
 pub struct ActivityCounts {
     /// When the counting began.
     since: Timestamp,
+    /// The time from which the stored runs have been added.
+    runs_since: Option<Timestamp>,
     /// The keys are minutes since 1970.
     minutes: BTreeMap<u64, Minute>,
     components: BTreeMap<ComponentId, Attempts>,
@@ -47,14 +59,58 @@ pub struct Attempts {
     pub failed: u64,
 }
 
+impl Metrics {
+    /// The throughput in a window that ends now.
+    pub async fn activity_in(&self, window: Window, cluster: &Cluster) -> Result<Activity, ReadError> {
+        let (start, is_complete) = {
+            let counts = self.activity();
+            (counts.since, counts.runs_since.is_some())
+        };
+        // A node that is behind has not stored all earlier runs yet.
+        if !is_complete && start != Timestamp::default() && cluster.read_barrier().await.is_ok() {
+            let (since, runs) = ended_before(start, cluster).await?;
+            let mut counts = self.activity();
+            if counts.runs_since.replace(since).is_none() {
+                runs.into_iter().for_each(|(at, status)| counts.add_run(at, status));
+            }
+        }
+        Ok(self.activity().report(window, cluster.now()))
+    }
+}
+
+/// Returns the runs of the last day that ended before `start`, and the time from which that list is whole.
+async fn ended_before(
+    start: Timestamp,
+    cluster: &Cluster,
+) -> Result<(Timestamp, Vec<(Timestamp, RunStatus)>), ReadError> {
+    let first = Timestamp(cluster.now().0.saturating_sub((MINUTES_KEPT - 1) * MINUTE_MS));
+    let mut query = Query { order: Order::EndedLast, ..Query::new(PAGE_RUNS) };
+    query.after = Some(Place { ended_at: start, key: RunId(Default::default()) });
+    let mut runs = Vec::new();
+    for _ in 0..EARLIER_PAGES_MAX {
+        let (found, _) = cluster.list_runs(query.clone()).await?;
+        runs.extend(found.rows.iter().filter_map(|run| Some((run.ended_at?, run.status))));
+        query.after = found.next.filter(|next| next.ended_at >= first);
+        if query.after.is_none() {
+            break;
+        }
+    }
+    // Earlier runs may have been deleted, so the oldest one is the beginning.
+    let since = runs.last().map_or(start, |(at, _)| first.max(*at)).min(start);
+    runs.retain(|(at, _)| *at >= since);
+    Ok((since, runs))
+}
+
 impl ActivityCounts {
     pub fn report(&self, window: Window, now: Timestamp) -> Activity {
         let bucket_ms = window.bucket_minutes * MINUTE_MS;
         let last = now.0 / bucket_ms;
-        let since = self.since.0.clamp(last.saturating_sub(window.buckets - 1) * bucket_ms, now.0);
+        let within = |at: Timestamp| at.0.clamp(last.saturating_sub(window.buckets - 1) * bucket_ms, now.0);
+        let since = within(self.runs_since.unwrap_or(self.since));
         let bucket = |number: u64| self.bucket(number * window.bucket_minutes, window.bucket_minutes);
         let mut activity = Activity::default();
         (activity.since, activity.bucket_ms) = (orc_api::Timestamp(since), bucket_ms);
+        activity.attempts_since = Some(within(self.since)).filter(|at| *at > since).map(orc_api::Timestamp);
         activity.buckets = (since / bucket_ms..=last).map(bucket).collect();
         activity
     }
@@ -85,7 +141,14 @@ impl ActivityCounts {
         }
     }
 
+    /// A node that catches up applies earlier events, whose runs are among the stored ones.
     pub(super) fn run_ended(&mut self, at: Timestamp, status: RunStatus) {
+        if at >= self.since {
+            self.add_run(at, status);
+        }
+    }
+
+    fn add_run(&mut self, at: Timestamp, status: RunStatus) {
         let minute = self.minute(at);
         match status {
             RunStatus::Completed => minute.completed += 1,

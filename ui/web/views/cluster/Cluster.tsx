@@ -16,7 +16,7 @@ import { failing, Integrations } from './Integrations';
 import { NodeCard } from './NodeCard';
 import { Replication } from './Replication';
 import { type Survey, survey } from './survey';
-import { Terms, useTerms } from './Terms';
+import { Terms, termsUntil } from './Terms';
 import './cluster.css';
 
 const TABS = { nodes: 'Nodes', health: 'Health checks', integrations: 'Integrations', json: 'JSON' };
@@ -25,7 +25,7 @@ export function Cluster() {
   // Elections and replication cause no events, so this view polls and opens no stream.
   const query = useLoad([], survey, { everyMs: 2000, live: false });
   const seen = query.data;
-  const terms = useTerms(seen);
+  const terms = termsUntil(seen);
   const tab = currentTab(TABS);
   const isCurrent = !offlineSince.value && query.error === undefined;
   return (

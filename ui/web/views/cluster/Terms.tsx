@@ -1,6 +1,6 @@
-// The terms that this page has seen. The cluster keeps no history of its elections.
+// The terms that this browser has seen. The cluster keeps no history of its elections.
 
-import { useRef } from 'preact/hooks';
+import { remembered } from '../../app/preferences';
 import { Card } from '../../kit/Layout';
 import { type Column, Table } from '../../kit/Table';
 import { Time } from '../../kit/Time';
@@ -20,22 +20,26 @@ const COLUMNS: Column<Term>[] = [
   { title: 'First seen', cell: (term) => <Time at={term.firstSeenAt} /> },
 ];
 
+/** Another cluster may be founded at the same address. */
+const history = remembered<{ clusterId?: string; terms: Term[] }>('terms', { terms: [] });
+
 /** The latest terms of all surveys so far, newest first. */
-export function useTerms(seen: Survey | undefined): Term[] {
-  const terms = useRef<Term[]>([]);
-  if (seen) {
-    const { term: number, leader } = seen.cluster;
-    const known = terms.current.find((term) => term.number === number);
-    if (known) known.leader ??= leader;
-    else terms.current.push({ number, leader, firstSeenAt: seen.at });
-    terms.current = terms.current.sort((left, right) => right.number - left.number).slice(0, TERMS_MAX);
-  }
-  return terms.current;
+export function termsUntil(seen: Survey | undefined): Term[] {
+  if (!seen) return [];
+  const { clusterId, term: number, leader } = seen.cluster;
+  const earlier = history.peek().clusterId === clusterId ? history.peek().terms : [];
+  const known = earlier.find((term) => term.number === number);
+  const current = { number, leader: known?.leader ?? leader, firstSeenAt: known?.firstSeenAt ?? seen.at };
+  const terms = [current, ...earlier.filter((term) => term !== known)]
+    .sort((left, right) => right.number - left.number)
+    .slice(0, TERMS_MAX);
+  history.value = { clusterId, terms };
+  return terms;
 }
 
 export function Terms({ terms }: { terms: Term[] }) {
   return (
-    <Card title="Terms since this view was opened" flush>
+    <Card title="Terms that this browser has seen" flush>
       <Table label="Terms" columns={COLUMNS} rows={terms} rowKey={(term) => term.number} />
     </Card>
   );

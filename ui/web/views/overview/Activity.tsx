@@ -84,7 +84,7 @@ function Charts({ activity, window }: { activity: Api<'Activity'>; window: Windo
         buckets={buckets}
         bucketMs={bucketMs}
         title="Wait for a worker"
-        summary={`${counted(attempts, 'attempt')} waited ${duration(queueWaitMs / (attempts || 1))} on average ${period}`}
+        summary={`${counted(attempts, 'attempt')} waited ${duration(queueWaitMs / (attempts || 1))} on average ${activity.attemptsSince ? `since ${minuteOf(activity.attemptsSince)}` : period}`}
         lines={WAIT_LINES}
         format={duration}
       />
