@@ -259,6 +259,25 @@ test('a failed run names the innermost step with its last lines, and a step that
   await expectAccessible(page, 'run-last-lines');
 });
 
+test('the number of a line links to it, also far into a log', async () => {
+  const log = await startLoggingRun(dashboard);
+  await log.writeNumbered(1, 5600);
+  await log.complete();
+  const page = await dashboard.open(`runs/${log.run}?tab=logs`);
+  await expect.poll(() => numberOf(page, 'line 5600')).toBe('5600');
+  await scrollLines(page, -200);
+  await page.getByRole('link', { name: '5395', exact: true }).click();
+  const marked = page.locator('.logs-line[aria-current] .logs-text');
+  expect(await marked.textContent()).toBe('line 5395');
+  await page.reload();
+  await expect.poll(() => firstLine(page)).toBe('line 5392');
+  expect(await marked.textContent()).toBe('line 5395');
+  await scrollLines(page, -600);
+  await expect.poll(() => numberOf(page, 'line 4792')).toBe('4792');
+  await page.goto(page.url().replace('-5395', '-9000'));
+  await expect.poll(() => lastLine(page)).toBe('line 5600');
+});
+
 test('a scroll event that arrives after the log has left the page throws nothing', async () => {
   const log = await startLoggingRun(dashboard);
   await log.writeNumbered(1, 100);

@@ -1,11 +1,12 @@
 // One line of a log, with its margin.
 
+import { linkHere, param } from '../../app/location';
 import { splitAtLinks } from '../../format/links';
 import { clockTime } from '../../kit/Time';
 import { WebLink } from '../../kit/WebLink';
 import { type Piece, pieces, plain } from './ansi';
 import type { Entry } from './folds';
-import type { Line, LogWindow } from './log-window';
+import { type Line, type LogWindow, lineParam } from './log-window';
 
 /** A longer prefix would push the text out of a panel. */
 const PREFIX_MAX = 24;
@@ -16,13 +17,16 @@ export function LogLine(props: { entry: Entry; log: LogWindow; number?: number; 
   const { entry, log } = props;
   const { line, begins, within, command } = entry;
   const prefix = prefixOf(line, log);
+  const own = props.number === undefined ? undefined : lineParam(log.source, props.number);
   return (
     <div
       class="logs-line"
+      aria-current={param('line') === own || undefined}
       data-stream={line.stream}
       data-kind={(begins ?? within)?.isScript ? 'script' : command}
     >
-      {!log.search && <span class="logs-margin logs-number">{props.number}</span>}
+      {/* A later attempt must not hide the linked line. */}
+      {!log.search && <a class="logs-margin logs-number" href={own && linkHere({ line: own, attempts: 'all' })} tabIndex={-1}>{props.number}</a>}
       {props.hasTime && (
         <time class="logs-margin" dateTime={line.at} title={clockTime(line.at)}>
           {clockTime(line.at).slice(11)}

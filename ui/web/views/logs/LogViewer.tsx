@@ -9,7 +9,7 @@ import { download } from '../../kit/Copy';
 import { TextFilter } from '../../kit/Field';
 import { ErrorNotice, Notice } from '../../kit/Notice';
 import { LogLines } from './LogLines';
-import { type LogSource, LogWindow, READ_LINES_MAX, readLog } from './log-window';
+import { type LogSource, LogWindow, lineParam, READ_LINES_MAX, readLog } from './log-window';
 import './logs.css';
 
 /** With `attempt`, earlier attempts appear only on request and in a search. */
@@ -17,7 +17,8 @@ export function LogViewer({ source, attempt = 1 }: { source: LogSource; attempt?
   const search = param('log');
   const firstAttempt = search || param('attempts') ? 1 : attempt;
   const key = JSON.stringify([source, search, firstAttempt]);
-  const log = useMemo(() => new LogWindow(source, search, firstAttempt), [key]);
+  // A click on a number only changes the address, so the line counts only when the log opens.
+  const log = useMemo(() => new LogWindow(source, search, firstAttempt, (!search && firstAttempt === 1 && linkedLine(source)) || 'end'), [key]);
   const [contents, error] = [log.contents.value, log.error.value];
   const missing = [...new Set(contents?.pages.flatMap((page) => page.missing))];
   return (
@@ -66,6 +67,11 @@ export function LogViewer({ source, attempt = 1 }: { source: LogSource; attempt?
       {log.isFull && <Paging log={log} />}
     </div>
   );
+}
+
+function linkedLine(source: LogSource): number | undefined {
+  const [given, start] = [param('line'), lineParam(source, '')];
+  return given.startsWith(start) ? Number.parseInt(given.slice(start.length), 10) : undefined;
 }
 
 function Paging({ log }: { log: LogWindow }) {

@@ -17,11 +17,16 @@ const HELD_LINES_MAX = 20_000;
 export const READ_LINES_MAX = 5000;
 /** More lines than a window has room for. */
 const IN_SIGHT_LINES = 100;
+/** A linked line is shown below this many of the lines before it. */
+const CONTEXT_LINES = 3;
 const COUNT_RETRY_MS = 10_000;
 const POLL_MS = 1000;
 const RETRY_MS = 5000;
 /** The log of an ended task continues if the task is retried. */
 const ENDED_POLL_MS = 10_000;
+
+/** An end of the log, or the number of a line. */
+type Place = 'start' | 'end' | number;
 
 /** Lines between two cursors. The first page of the log has no `start`. */
 interface Page {
@@ -36,7 +41,7 @@ interface Contents {
   /** The position of the first line. It counts from the page at which the window was opened. */
   offset: number;
   /** Changes when the window is opened at another place. */
-  opening: { at: 'start' | 'end' };
+  opening: { at: Place };
   /** The line number of position 0. In a long log, it is unknown until the nodes have counted the lines. */
   firstNumber?: number;
   hasLater: boolean;
@@ -64,7 +69,7 @@ export class LogWindow {
     return end >= 0 && end >= (entries.at(-IN_SIGHT_LINES)?.index ?? 0);
   });
   #countAfter = -Infinity;
-  #wanted?: 'start' | 'end' = 'end';
+  #wanted?: Place;
   #isBusy = false;
   #lastReadAt = -Infinity;
 
@@ -73,7 +78,11 @@ export class LogWindow {
     readonly search: string,
     /** The lines of earlier attempts are left out. */
     readonly firstAttempt = 1,
-  ) {}
+    place: Place = 'end',
+  ) {
+    this.#wanted = place;
+    this.follows.value = place === 'end';
+  }
 
   jumpTo(place: 'start' | 'end'): void {
     this.#wanted = place;
@@ -123,7 +132,8 @@ export class LogWindow {
     this.#lastReadAt = performance.now();
   }
 
-  async #open(at: 'start' | 'end'): Promise<Contents> {
+  async #open(at: Place): Promise<Contents> {
+    if (typeof at === 'number') return this.#openAtLine(at);
     let page = await this.#read(at === 'end' ? { tail: PAGE_LINES } : { limit: PAGE_LINES });
     let { skipped } = page;
     while (at === 'start' && page.isEarlier && page.more) {
@@ -136,6 +146,25 @@ export class LogWindow {
     const hasLater = at === 'start' && page.more;
     this.#countAfter = -Infinity;
     return { pages, offset: 0, opening: { at }, firstNumber, hasLater, hasEnded: page.ended };
+  }
+
+  /** Only reading the earlier lines finds a number. A number beyond the log leads to its end. */
+  async #openAtLine(at: number): Promise<Contents> {
+    let [from, passed]: [string | undefined, number] = [undefined, 0];
+    while (passed < at - 1 - CONTEXT_LINES) {
+      const page = await readLog(this.source, { from, limit: Math.min(READ_LINES_MAX, at - 1 - CONTEXT_LINES - passed) });
+      if (!page.more) {
+ this.#wanted = undefined;
+ return this.#open('end');
+}
+      [from, passed] = [page.next, passed + page.items.length];
+    }
+    const page = await this.#read({ from, limit: PAGE_LINES });
+    if (this.#wanted === at) this.#wanted = undefined;
+    const linked = entriesOf(page.items).find(({ index }) => passed + index + 1 === at);
+    for (let fold = linked?.within; fold; fold = fold.parent) this.#choices.set(fold.header, true);
+    const pages = [pageOf(page, from, page.next)];
+    return { pages, offset: 0, opening: { at }, firstNumber: passed + 1, hasLater: page.more, hasEnded: page.ended };
   }
 
   async #prepend(contents: Contents): Promise<Contents> {
@@ -230,4 +259,10 @@ function linesOf(pages: Page[]): Line[] {
 
 function lineCount(pages: Page[]): number {
   return pages.reduce((sum, page) => sum + page.lines.length, 0);
+}
+
+/** The value of the parameter `line`. It names its log, because the selection of another step keeps the parameter. */
+export function lineParam(source: LogSource, number: number | ''): string {
+  const log = 'task' in source ? source.task.slice(-8) : [source.run.slice(-8), source.step].filter(Boolean).join('.');
+  return `${log}-${number}`;
 }
