@@ -80,9 +80,9 @@ class Processes:
         except ValueError:
             raise Failed(f"{name} printed invalid JSON: {text[:200]!r}") from None
 
-    def succeeds(self, name: str, command: Iterable[object], within: float) -> bool:
+    def succeeds(self, name: str, command: Iterable[object], within: float, env: Variables | None = None) -> bool:
         """Runs a command to completion and returns whether it succeeded."""
-        process = self.start(name, command)
+        process = self.start(name, command, env)
         try:
             return process.wait(within) == 0
         except subprocess.TimeoutExpired:
