@@ -21,7 +21,7 @@ IN_PYTHON_ENV = bin=$$(PYTHON=$(PYTHON) $(CURDIR)/tools/python_env.sh); PATH=$$b
 # Names the program under test. ORC_BIN=path skips the build.
 WITH_ORC = export ORC_BIN=$(abspath $(or $(ORC_BIN),$(TARGET_DIR)/debug/orc));
 
-MAIN_TARGETS := setup demo dev quick test check fix bench sim chaos packages
+MAIN_TARGETS := setup demo demo-agents dev quick test check fix bench sim chaos packages
 DESCRIBE = awk -F ':.*\#\# ' '/^[a-z-]+:.*\#\# / { printf "  %-17s %s\n", $$1, $$2 } sub(/^\#\# /, "") { print "\n" $$0 }'
 
 help:
@@ -42,6 +42,9 @@ setup-release:
 
 demo: ## three nodes, a real workflow, the leader killed: shown and measured
 	@$(PYTHON) tools/demo.py
+
+demo-agents: ## a requirement becomes merges in the dashboard, with a scripted model; UNATTENDED=1 ends by itself
+	@PYTHONPATH=tools exec $(PYTHON) -m demo_agents $(ORC_BIN:%=--binary %) $(if $(UNATTENDED),--unattended)
 
 dev: setup ## a cluster of NODES=3 on this machine, in the foreground
 	cargo quick-build --bin orc
@@ -103,13 +106,13 @@ lint-libraries: setup
 	cargo clippy -p orc-client -- -D warnings # without the feature `tls`
 	$(CLIPPY_OTHER) benches/libraries/Cargo.toml -- -D warnings
 
-TYPED_SCRIPTS := .ci/*.py tools/{build,machine,nodes,processes,quick}.py benches/{bench_artifacts,bench_ci,bench_functions,bench_history,bench_libraries,history,plot_ratios,soak,ci/*,functions/*,libraries/*}.py deploy/packaging/*.py
+TYPED_SCRIPTS := .ci/*.py tools/demo_agents tools/{build,gitea_server,machine,nodes,processes,quick}.py benches/{bench_artifacts,bench_ci,bench_functions,bench_history,bench_libraries,history,plot_ratios,soak,ci/*,functions/*,libraries/*}.py deploy/packaging/*.py
 MYPY = $(IN_PYTHON_ENV) MYPYPATH=tools:tests/manual mypy --strict --cache-dir=/dev/null
 
 lint-python: ## Ruff and mypy on the Python code of tests, tools and examples
 	$(IN_PYTHON_ENV) ruff check --no-cache tests examples/app $(TYPED_SCRIPTS)
 	$(MYPY) tests/manual/*.py tests/stored/*.py examples/app/src
-	$(MYPY) --follow-imports=silent $(TYPED_SCRIPTS) tests/kubernetes/*.py \
+	$(MYPY) --follow-imports=silent $(TYPED_SCRIPTS) tests/demo/*.py tests/kubernetes/*.py \
 	  tests/install/{connected,first_commit,systems}.py \
 	  $$(ls tests/{breaks,conformance,conformance/drivers,contract,packages}/*.py | grep -v '/test_\|/conftest')
 	$(MYPY) $$(ls tests/interfaces/*.py | grep -v '/test_\|/conftest')

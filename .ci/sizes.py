@@ -63,7 +63,7 @@ WHOLE = Size("whole")
 # These suites run whole for every commit.
 SHORT = (
     "conformance", "git-cases", "git-record-check", "interfaces", "licenses", "test", "test-build", "test-ci",
-    "test-js", "test-python", "test-timed",
+    "test-demo", "test-js", "test-python", "test-timed",
 )  # fmt: skip
 # These suites run only with --all.
 ONLY_FULL = ("agent-team", "breaks", "chaos-mutants", "fail-points", "laws-mutants", "laws-real", "mutants")

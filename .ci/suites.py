@@ -27,7 +27,7 @@ from sizes import command_of, sizes
 BEFORE_THE_CLUSTER = ("test", "test-timed")
 WITH_REPORTS = (
     "agent-team", "conformance", "contract", "install-ci", "interfaces", "interop", "test-build", "test-ci",
-    "test-dashboard", "test-js", "test-kubernetes", "test-packages", "test-python",
+    "test-dashboard", "test-demo", "test-js", "test-kubernetes", "test-packages", "test-python",
 )  # fmt: skip
 # The suites load the machine fully. A stall must not count as the loss of the worker, which would repeat a suite.
 SETTINGS = {"cluster.components.disconnectGrace": "10m", "task-logs.bytes-per-run": "256MiB"}

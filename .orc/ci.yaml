@@ -66,7 +66,7 @@ steps:
       - id: clients
         <<: *suite
         matrix:
-          suite: [test-dashboard, test-js, test-python, conformance, test-packages, contract, interfaces, test-build, test-ci]
+          suite: [test-dashboard, test-js, test-python, conformance, test-packages, contract, interfaces, test-build, test-ci, test-demo]
           maxParallel: 1
         reports: *reports
 

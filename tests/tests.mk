@@ -94,6 +94,9 @@ agent-team: test-programs ## ten issues at once and a plan under faults, with Gi
 test-ci: test-programs ## the scripts of CI and of `make quick`: whether a failed test, or a suite that did not run, fails CI
 	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 10m $(PYTEST) tests/ci
 
+test-demo: test-programs ## `make demo-agents`: its merges, its question, and what it leaves behind; needs bubblewrap and Gitea
+	$(WITH_ORC) $(IN_PYTHON_ENV) timeout 15m $(PYTEST) tests/demo
+
 ## Test the installation
 
 test-build: setup ## how a first build gets RocksDB and its commit, and how it stops without a compiler; needs micromamba, mamba or conda

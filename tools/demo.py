@@ -230,7 +230,7 @@ def put_probe(survivors, key, value):
 # Processes and output.
 
 
-def build_program(summary):
+def build_program(summary: list[tuple[str, str, str]]) -> str:
     say("building orc, which takes minutes the first time")
     began = time.monotonic()
     try:
@@ -257,11 +257,11 @@ def end_watch(process):
         process.wait(5)
 
 
-def clock():
+def clock() -> str:
     return f"{time.monotonic() - STARTED:.1f} s"
 
 
-def say(text, mark="•"):
+def say(text: str, mark: str = "•") -> None:
     if "utf" not in (sys.stdout.encoding or "").lower():
         mark = "*"
     print(f"{mark} {clock():>8}  {text}", flush=True)

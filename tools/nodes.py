@@ -120,10 +120,11 @@ class Cluster:
         login = {"ORC_TOKEN": self.admin_token, "ORC_CA": str(self.ca)} if self.admin_token else {}
         return {"ORC_ADDR": ",".join(node.url for node in self.nodes if node.is_running), **login}
 
-    def start_worker(self, name: str, *flags: object) -> int:
+    def start_worker(self, name: str, *flags: object, variables: Mapping[str, str] | None = None) -> int:
         """Returns the process id, without waiting for the worker. The worker stops with the cluster."""
         self._workers.append(name)
-        return self.processes.start(name, [self.binary, "worker", "--name", name, *flags], self.variables()).pid
+        command = [self.binary, "worker", "--name", name, *flags]
+        return self.processes.start(name, command, {**self.variables(), **(variables or {})}).pid
 
     def orc(self, *arguments: str | Path) -> str:
         """Runs a command of `orc` and returns its output."""

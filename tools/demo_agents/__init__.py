@@ -1,0 +1,1 @@
+"""`make demo-agents`: a requirement becomes merges, with a scripted model."""
