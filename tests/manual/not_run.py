@@ -120,10 +120,9 @@ NOT_RUN = {
     **{name: [API_CALL] for name in API_PAGES},
     "README.md": [
         NotRun("name: Resolve", "is run by tests/interop", check_workflow),
+        NotRun("make demo-agents", "is run by tests/demo"),
         NotRun("make demo", "builds the program"),
         NotRun("make test", "runs this test"),
-        NotRun(r"\s*Git hosts,", "is a diagram", None),
-        NotRun("orc init|orc run .orc", "needs a project and its packages"),
         NotRun("node src/|npm test", "is run by `make test-js`", None),
         NotRun("Every step succeeded", "is the output of `make demo`", check_demo_summary),
     ],

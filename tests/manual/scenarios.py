@@ -62,17 +62,21 @@ def start_three_machines(session: Session) -> None:
 
 @page("README.md")
 def readme(session: Session) -> None:
+    session.sandbox.allow("cp", "dirname", "sed")
     session.sandbox.copy_examples()
     session.sandbox.provide_python_library()
-    session.follow(before="new SystemOrchestrator")
+    session.follow(before="orc ui")
+    session.run("orc runs logs @last", "Ran 2 tests")
+    session.run("orc runs logs @last", "2 be")
+    session.follow(before="--bootstrap")
     session.background[0].stop()
+
+    start_three_machines(session)
+    session.follow(before="new SystemOrchestrator")
 
     session.sandbox.allow("node")
     (session.sandbox.folder / "src").symlink_to(ROOT / "src")
-    address = session.sandbox.environment.pop("ORC_ADDR")
-    session.follow(before="--bootstrap")
-    session.sandbox.environment["ORC_ADDR"] = address
-    start_three_machines(session)
+    del session.sandbox.environment["ORC_ADDR"]
 
 
 @page("examples/README.md")
