@@ -132,10 +132,7 @@ NOT_RUN = {
     "docs/agents/steering.md": [NotRun("Blocked by|triggers:|- ", "is a part of an issue or a file", None)],
     "docs/agents/host-ci.md": [NotRun("orc |git ", "needs a git host with its own CI")],
     "docs/agents/issue-to-merge.md": [NotRun("name: ", "is run by tests/interop", check_workflow)],
-    "docs/start.md": [
-        NotRun("make demo", "builds the program"),
-        NotRun("orc run .orc", "needs a project and its packages"),
-    ],
+    "docs/start.md": [NotRun("make demo", "builds the program")],
     "docs/benchmarks.md": [NotRun("orc bench|perf ", "profiles the whole machine under full load")],
     "docs/agents/best-of-several.md": [NotRun("name: Best", "needs a host and an agent", check_workflow)],
     "docs/agents/landing.md": [NotRun("(?s).*ci/jenkins", "needs other checks; see tests/interop", check_workflow)],

@@ -101,15 +101,26 @@ def artifacts(session: Session) -> None:
 
 @page("docs/start.md")
 def start(session: Session) -> None:
-    session.sandbox.save("package.json", json.dumps({"scripts": {"test": "node --test"}}))
-    session.sandbox.save("package-lock.json", "{}")
-    session.run("git init --quiet")
-    session.follow(before="--name shell-1")
+    session.sandbox.allow("cp", "dirname", "sed")
+    session.sandbox.copy_examples()
+    session.follow(before="name: CI")
+    session.sandbox.folder = session.sandbox.root / "wordcount"
+    session.follow(before="sed -i")
+    session.run(session.take("sed -i"))
+    session.run(session.take("orc run .orc"), exit_code=RUN_FAILED)
+    steps = json.loads(session.run("orc runs get @last -o json"))["steps"]
+    require([step["status"] for step in steps] == ["failed", "skipped"], f"the steps are {steps}")
+    require(session.run("orc runs logs @last").count("Ran 2 tests") == 1, "the failed script has run again")
+
+    session.follow()
     session.background[-1].stop()
     session.run("orc run count.yaml -i text=again")
     session.wait_for("orc runs explain @last", "count_words")
     session.start("orc worker --exec 'count_words=sh word-count.sh'")
-    session.run("orc runs watch @last", "words=1")
+    session.run("orc runs watch @last && orc runs logs @last", "counted 1 words")
+
+    session.sandbox.save("own/package.json", json.dumps({"scripts": {"test": "node --test"}}))
+    session.run("cd own && git init --quiet && orc init && orc validate && cat .orc/ci.yaml", "npm test")
 
 
 @page("docs/guides/control-flow.md")
