@@ -66,7 +66,10 @@ fn check_tool(report: &mut Report, node: &Node, rule: &str) {
     let foreign = FOREIGN_TOOLS.into_iter().find(|(other, _)| other.eq_ignore_ascii_case(name));
     if let Some(tool) = TOOLS.into_iter().find(|tool| tool.eq_ignore_ascii_case(name)) {
         report.warn_since_0_4(node, &warning(tool));
-    } else if let Some(tool) = foreign.map(|(_, tool)| tool).or(nearest(name, TOOLS)) {
+    } else if let Some(tool) = foreign
+        .map(|(_, tool)| tool)
+        .or(nearest(name, TOOLS).filter(|tool| strsim::damerau_levenshtein(tool, name) == 1))
+    {
         // A later Claude Code may have this tool.
         report.advise(node, &warning(tool));
     }
@@ -97,6 +100,7 @@ fn check_keywords(report: &mut Report, schema: &Node) {
     if let Some(entry) = entries.iter().find(|entry| !is_known(&entry.key)) {
         let key = &entry.key;
         let advice = match did_you_mean(key, KEYWORDS.split_whitespace()) {
+            _ if key == "nullable" => ": write `type: [string, \"null\"]`".to_owned(),
             suggestion if suggestion.is_empty() => {
                 format!(
                     ": for a field, write `type: object` and `properties: {{ {key}: {{ type: string }} }}`"

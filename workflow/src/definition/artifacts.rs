@@ -68,6 +68,15 @@ pub(super) fn check_habits(reader: &mut Reader<'_>, step: &Node) {
             "each key here names an artifact, so `name` is one of its own: write `artifacts: { NAME: PATH }`";
         reader.report.advise(node, warning);
     }
+    let settings = ["expire_in", "retention-days", "when", "paths"];
+    if let Some((name, given)) =
+        settings.iter().find_map(|name| Some((name, node.get(name)?))).filter(|_| node.get("name").is_none())
+    {
+        let warning = format!(
+            "each key here names an artifact, so `{name}` is one of its own: write `artifacts: {{ NAME: PATH }}`"
+        );
+        reader.report.advise(given, &warning);
+    }
     if let Some(given) = node.get("if-no-files-found") {
         let warning = "this declares an artifact named `if-no-files-found`: remove it, and write \
                        `NAME: { paths: PATH, optional: true }` if the files may be missing";

@@ -1,6 +1,7 @@
 //! Warns about a command of a script that never runs, because YAML or the shell reads it as part of something else.
 
 use super::{
+    error::Report,
     shell_text::{Command, ShellText},
     tree::Node,
 };
@@ -54,16 +55,36 @@ const PROGRAMS: [&str; 45] = [
     "yarn",
 ];
 /// These programs take another command as their arguments.
-const WRAPPERS: [&str; 12] =
-    ["docker", "podman", "kubectl", "ssh", "sudo", "env", "xargs", "timeout", "time", "exec", "npx", "nice"];
+const WRAPPERS: [&str; 19] = [
+    "docker",
+    "podman",
+    "kubectl",
+    "ssh",
+    "sudo",
+    "env",
+    "xargs",
+    "timeout",
+    "time",
+    "exec",
+    "npx",
+    "nice",
+    "cross-env",
+    "xvfb-run",
+    "shellcheck",
+    "uvx",
+    "conda",
+    "mamba",
+    "micromamba",
+];
 /// The reserved words that need a closing one.
 const BLOCKS: [(&str, &str); 3] = [("if", "fi"), ("do", "done"), ("case", "esac")];
 /// Each joined line is checked with the whole command before it, so the search ends after this many lines.
 const LINES_MAX: usize = 64;
+const REAL_COMMENT: &str = "or write a space after the `#` of a real comment";
 /// In characters.
 const QUOTE_LENGTH_MAX: usize = 60;
 
-pub(super) fn warnings(node: &Node, text: &ShellText) -> Vec<String> {
+pub(super) fn check(report: &mut Report, node: &Node, text: &ShellText) {
     let script = node.text().unwrap_or_default();
     let (folded, cut) = node.layout.as_deref().map_or(("", ""), |layout| (&layout.folded, &layout.comment));
     let joined = joined_line(folded, script).map(|line| {
@@ -75,24 +96,37 @@ pub(super) fn warnings(node: &Node, text: &ShellText) -> Vec<String> {
     });
     let in_shell =
         text.commands.iter().map(|command| &*command.comment).find(|comment| is_meant_as_text(comment));
-    let is_unclosed = text.is_whole && text.open_quote.is_some() && !script.contains("$'");
-    let comment = if is_meant_as_text(cut) || (is_unclosed && !cut.is_empty()) {
+    // The scanner does not know the quotes of `$'…'`, or those inside `${…}`.
+    let has_inner_quote = script
+        .split("${")
+        .skip(1)
+        .any(|rest| rest.split('}').next().is_some_and(|inner| inner.contains(['"', '\''])));
+    let open_quote = text.open_quote.filter(|_| text.is_whole && !script.contains("$'") && !has_inner_quote);
+    let comment = if is_meant_as_text(cut) || (open_quote.is_some() && !cut.is_empty()) {
         Some(format!(
-            "YAML takes `#{}` for a comment: write `run: |`, and put the `#` in quotes",
+            "YAML takes `#{}` for a comment: write `run: |` and put the `#` in quotes, {REAL_COMMENT}",
             quoted(cut)
         ))
-    } else if let Some(comment) = in_shell {
-        Some(format!("the shell takes `#{}` for a comment: put the `#` in quotes", quoted(comment)))
     } else {
-        let quote = text.open_quote.filter(|_| is_unclosed);
-        quote.map(|quote| {
-            format!("the script has a `{quote}` without its closing one, so the shell refuses it")
+        in_shell.map(|comment| {
+            format!(
+                "the shell takes `#{}` for a comment: put the `#` in quotes, {REAL_COMMENT}",
+                quoted(comment)
+            )
         })
     };
-    // Joined lines and open quotes hide the closing words.
-    let is_readable = text.is_whole && text.open_quote.is_none() && joined.is_none();
-    let block = is_readable.then(|| unclosed_block(&text.commands)).flatten();
-    [joined, comment, block].into_iter().flatten().collect()
+    // Joined lines and open quotes hide the closing words. A script that the shell refuses fails by itself.
+    let refusal = match open_quote {
+        Some(quote) if comment.is_none() => {
+            Some(format!("the script has a `{quote}` without its closing one, so the shell refuses it"))
+        }
+        None if text.is_whole && text.open_quote.is_none() && joined.is_none() => {
+            unclosed_block(&text.commands)
+        }
+        Some(_) | None => None,
+    };
+    joined.iter().chain(&comment).for_each(|warning| report.warn_since_0_4(node, warning));
+    refusal.iter().for_each(|warning| report.advise(node, warning));
 }
 
 /// Finds the first line of `source` that looks like a command, but follows another one in a line of `script`.
@@ -143,6 +177,7 @@ fn begins_command(before: &str, line: &str, is_list: bool) -> bool {
     (is_script || PROGRAMS.contains(&first))
         && !takes_more
         && !WRAPPERS.contains(program)
+        && !matches!(arguments, ["uv" | "poetry" | "pipenv" | "bundle", "run" | "exec", option, ..] if option.starts_with('-'))
         && !(is_list && !has_arguments)
 }
 
@@ -163,9 +198,14 @@ fn unclosed_block(commands: &[Command]) -> Option<String> {
             .filter(|word| *word == closing)
             .count()
     };
+    // The word may also be an item of an array, or a pattern of `case`.
+    let is_certain =
+        |command: &&Command| !command.is_nested && !matches!(command.words().first(), Some(&("|" | ")")));
     BLOCKS.into_iter().find_map(|(opening, closing)| {
-        let opened =
-            commands.iter().flat_map(|command| command.keywords().chain(command.words().first().copied()));
+        let opened = commands
+            .iter()
+            .filter(is_certain)
+            .flat_map(|command| command.keywords().chain(command.words().first().copied()));
         let closed: usize = commands.iter().map(|command| closings(command, closing)).sum();
         (opened.filter(|word| *word == opening).count() > closed)
             .then(|| format!("the script has `{opening}` without `{closing}`, so the shell refuses it"))

@@ -7,9 +7,9 @@ use super::{
 };
 
 /// Before `&&`, these programs ask a question or cannot fail.
-const CONDITIONS: [&str; 14] = [
-    "[", "[[", "test", "command", "which", "type", "hash", "true", ":", "echo", "printf", "sleep", "export",
-    "set",
+const CONDITIONS: [&str; 18] = [
+    "cmp", "id", "getent", "pgrep", "[", "[[", "test", "command", "which", "type", "hash", "true", ":",
+    "echo", "printf", "sleep", "export", "set",
 ];
 /// Behind `&&`, these words show that the author expects failures.
 const JUMPS: [&str; 4] = ["break", "continue", "exit", "return"];
@@ -24,8 +24,11 @@ pub(super) fn warning(text: &ShellText, shell: &str) -> Option<String> {
         text.commands.split_inclusive(|command| matches!(command.end, End::Line | End::Case)).collect();
     lists.iter().zip(lists.iter().skip(1)).find_map(|(list, next)| {
         if let ["set", options @ ..] = list[0].words().as_slice() {
-            stops |= options.iter().any(|option| has_errexit(option, '-'));
-            stops &= !options.iter().any(|option| has_errexit(option, '+'));
+            let has = |sign: char, long: &str| {
+                options.iter().any(|option| has_errexit(option, sign))
+                    || options.windows(2).any(|pair| pair == [long, "errexit"])
+            };
+            stops = (stops || has('-', "-o")) && !has('+', "+o");
         }
         ignored_failure(list).filter(|_| stops && is_dropped(list, &next[0]))
     })
@@ -43,6 +46,8 @@ fn is_dropped(list: &[Command], next: &Command) -> bool {
         command.end == End::Or
             || command.end == End::Case
             || command.code.trim_end().ends_with('&')
+            // The group goes on beyond this list, and may end with a jump.
+            || (command.end == End::Line && command.keywords().next() == Some("{") && list.len() > 1)
             || command.words().first().is_some_and(|word| JUMPS.contains(word))
     });
     let first = next.code.split_whitespace().next().unwrap_or_default();
@@ -64,15 +69,19 @@ fn ignored_failure(list: &[Command]) -> Option<String> {
     let command =
         list.iter().find(|command| command.end == End::And && !command.is_nested && can_fail(command))?;
     Some(format!(
-        "the script goes on if `{}` fails, because `&&` follows it: put each command on its own line, or end the \
-         line with `|| exit`",
+        "the script goes on if `{}` fails, because `&&` follows it: put each command on its own line, or write \
+         `if …; then …; fi` for a failure that you expect",
         quoted(command.written.trim_start())
     ))
 }
 
 fn can_fail(command: &Command) -> bool {
     let words = command.words();
-    let is_quiet_search = words.windows(2).any(|pair| pair[0] == "grep" && pair[1].starts_with("-q"));
+    let is_quiet = |option: &&str| {
+        *option == "--quiet" || (option.starts_with('-') && !option.starts_with("--") && option.contains('q'))
+    };
+    let mut question = words.iter().skip_while(|word| !matches!(**word, "grep" | "diff"));
+    let is_quiet_search = question.any(is_quiet);
     let is_plain = |program: &&str| {
         let is_assignment = words.len() == 1 && program.contains('=') && !program.contains("$(");
         CONDITIONS.contains(program) || program.starts_with("((") || is_assignment

@@ -52,6 +52,7 @@ pub mod repository;
 mod sandbox;
 mod script;
 mod script_habits;
+mod script_slips;
 mod script_variables;
 mod script_warnings;
 mod selection;
@@ -261,6 +262,7 @@ impl<'c> Compiler<'c> {
             output_uses: Vec::new(),
             round_uses: Vec::new(),
             null_paths: Vec::new(),
+            earlier_scripts: script_slips::Earlier::default(),
             assigned: script_variables::Assigned::default(),
             bound: Vec::new(),
             env: Vec::new(),

@@ -1,13 +1,15 @@
 //! Describes the output of a step as far as the file shows it, and warns about paths that lead to no value. Such a
 //! path fails the run only when it is reached, for example after an agent was paid.
 
+use std::{cell::OnceCell, collections::BTreeSet};
+
 use orc_domain::StepKind;
 use orc_internal::actions::BuiltIn;
 
 use super::{
     error::Report,
     names::{Use, inner_steps},
-    shell_text::ShellText,
+    shell_text::{ShellText, is_of_name},
     step::{Body, Draft},
     suggest::{did_you_mean, nearest},
     template,
@@ -27,6 +29,8 @@ const OF_SCRIPT: [&str; 8] =
 /// With one of these keywords, a schema may describe more fields than its `properties`.
 const OPEN_KEYWORDS: [&str; 8] =
     ["$ref", "$dynamicRef", "allOf", "anyOf", "oneOf", "if", "patternProperties", "dependentSchemas"];
+/// A name is compared with this many of the outputs that a script writes.
+const WRITTEN_MAX: usize = 100;
 /// In characters.
 const LIST_LENGTH_MAX: usize = 200;
 
@@ -36,11 +40,13 @@ pub(super) enum Output {
     OneOf(Vec<String>),
     /// The outputs of the items of a `foreach` or `matrix`.
     Items,
-    /// The output of a script with this text. A program that the script starts can write any field.
-    Script(String),
+    /// A program that the script starts can write any field.
+    Script(Box<Script>),
     Fields(Vec<(String, Output)>),
     /// A field that the step would have with other settings. The text names them.
     Absent(&'static str),
+    /// A field that only a failed step has.
+    OfFailure(&'static str),
 }
 
 impl Output {
@@ -80,7 +86,7 @@ impl Output {
             StepKind::Task { action, .. } => {
                 match (step.get("agent"), step.get("run").and_then(Node::text)) {
                     (Some(agent), _) => Output::of_agent(agent, step),
-                    (None, Some(script)) => Output::Script(script.to_owned()),
+                    (None, Some(script)) => Output::Script(Box::new(Script::new(script))),
                     (None, None) => BuiltIn::named(action)
                         .map_or(Output::Free, |action| Output::free_fields(action.outputs.iter().copied())),
                 }
@@ -116,7 +122,7 @@ impl Output {
                 };
                 let advice = "with `outputSchema`, only a failed agent has `text`: add a field to the schema, or \
                               write `.?text.orValue('')`";
-                data.with("text", Output::Absent(advice))
+                data.with("text", Output::OfFailure(advice))
             }
         };
         let only_with = |setting: Option<&Node>, output: Output, advice: &'static str| {
@@ -181,9 +187,10 @@ impl Output {
         for (index, name) in path.iter().enumerate().skip(start) {
             let lacks = |advice: &str| format!("`{}` has no `{name}`{advice}", path[..index].join("."));
             let advice = match output {
-                Output::Free | Output::Absent(_) => return,
+                Output::Free | Output::Absent(_) | Output::OfFailure(_) => return,
                 Output::Script(script) => {
-                    return advice_on_script(script, name)
+                    return script
+                        .advice(name)
                         .into_iter()
                         .for_each(|text| report.advise(node, &lacks(&text)));
                 }
@@ -192,6 +199,10 @@ impl Output {
                     ": it is a list with one output for each item, so write `[0].{name}` or `.map(x, x.{name})`"
                 ),
                 Output::Fields(fields) => match fields.iter().find(|(known, _)| known == name) {
+                    // Only the run knows whether the step has failed.
+                    Some((_, Output::OfFailure(advice))) => {
+                        return report.advise(node, &lacks(&format!(": {advice}")));
+                    }
                     Some((_, Output::Absent(advice))) => format!(": {advice}"),
                     Some((_, field)) => {
                         output = field;
@@ -228,7 +239,8 @@ fn by_id(steps: &[Draft<'_>]) -> Vec<(String, Output)> {
 }
 
 fn advice_on_fields(fields: &[(String, Output)], name: &str) -> String {
-    let present = fields.iter().filter(|(_, field)| !matches!(field, Output::Absent(_)));
+    let present =
+        fields.iter().filter(|(_, field)| !matches!(field, Output::Absent(_) | Output::OfFailure(_)));
     let known: Vec<&str> = present.map(|(known, _)| known.as_str()).collect();
     match did_you_mean(name, known.iter().copied()) {
         _ if known.is_empty() => ": this kind of step has no output".to_owned(),
@@ -239,26 +251,67 @@ fn advice_on_fields(fields: &[(String, Output)], name: &str) -> String {
     }
 }
 
-/// Returns advice if the script's text suggests that nothing writes the output `name`.
-fn advice_on_script(script: &str, name: &str) -> Option<String> {
-    let is_written = script.contains("ORC_OUTPUT");
-    let words = || script.split(|letter: char| !letter.is_alphanumeric() && letter != '_' && letter != '-');
-    if OF_SCRIPT.contains(&name) || (is_written && words().any(|word| word == name)) {
-        return None;
+pub(super) struct Script {
+    text: String,
+    /// Only a path into the output needs this, and many steps may have one.
+    clues: OnceCell<Clues>,
+}
+
+/// What the text of a script shows about its outputs.
+struct Clues {
+    /// All words, if the script names `$ORC_OUTPUT`.
+    words: BTreeSet<String>,
+    /// The names in `echo NAME=… >> $ORC_OUTPUT`.
+    written: Vec<String>,
+    /// The names in `NAME=…` and `echo NAME=…` of a script without `$ORC_OUTPUT`, in lower case.
+    assigned: BTreeSet<String>,
+    starts_program: bool,
+}
+
+impl Script {
+    fn new(text: &str) -> Script {
+        Script { text: text.to_owned(), clues: OnceCell::new() }
     }
-    let text = ShellText::of(script);
-    let written = text.written_to("ORC_OUTPUT").into_iter().map(|(name, _)| name);
-    if let Some(near) = nearest(name, written.chain(OF_SCRIPT)) {
-        return Some(format!(", did you mean `{near}`?"));
+
+    /// Returns advice if nothing seems to write the output `name`.
+    fn advice(&self, name: &str) -> Option<String> {
+        if OF_SCRIPT.contains(&name) {
+            return None;
+        }
+        let Clues { words, written, assigned, starts_program } =
+            self.clues.get_or_init(|| Clues::of(&self.text));
+        if words.contains(name) {
+            return None;
+        }
+        if let Some(near) = nearest(name, written.iter().map(String::as_str).chain(OF_SCRIPT)) {
+            return Some(format!(", did you mean `{near}`?"));
+        }
+        (!starts_program || assigned.contains(&name.to_lowercase()))
+            .then(|| format!(": let the script run `echo \"{name}=…\" >> \"$ORC_OUTPUT\"`"))
     }
-    // Another program may write the file, unless the script starts none, or sets the name in another way.
-    let starts_none = text.is_whole
-        && !script.contains("$(")
-        && text
-            .commands
-            .iter()
-            .all(|command| matches!(command.words().first(), Some(&("echo" | "printf" | "export"))));
-    let is_assigned = script.to_lowercase().contains(&format!("{}=", name.to_lowercase()));
-    (starts_none || (is_assigned && !is_written))
-        .then(|| format!(": let the script run `echo \"{name}=…\" >> \"$ORC_OUTPUT\"`"))
+}
+
+impl Clues {
+    fn of(script: &str) -> Clues {
+        let (text, names_file) = (ShellText::of(script), script.contains("ORC_OUTPUT"));
+        let words = script.split(|letter| !is_of_name(letter) && letter != '-').filter(|_| names_file);
+        let assigned = text.commands.iter().filter(|_| !names_file).filter_map(|command| {
+            let line = command.written.trim_start().trim_start_matches("export ").trim_start_matches("echo ");
+            Some(line.trim_start_matches(['"', '\'']).split_once('=')?.0.to_lowercase())
+        });
+        let is_built_in = |words: Vec<&str>| matches!(words.first(), Some(&("echo" | "printf" | "export")));
+        Clues {
+            words: words.map(str::to_owned).collect(),
+            written: text
+                .written_to("ORC_OUTPUT")
+                .into_iter()
+                .take(WRITTEN_MAX)
+                .map(|(name, _)| name.to_owned())
+                .collect(),
+            assigned: assigned.collect(),
+            starts_program: !text.is_whole
+                || script.contains("$(")
+                || !text.commands.iter().all(|command| is_built_in(command.words())),
+        }
+    }
 }

@@ -1,9 +1,11 @@
 //! Warns about the placeholders of other systems, such as `{{ git.sha }}` or `$TOKEN`, which stay text here.
 
 use super::{
+    lost_commands::quoted,
     names::ROOTS,
     read::{Reader, is_extension},
     shell_text::{self, is_of_name},
+    template,
     tree::Node,
 };
 use crate::expression::vocabulary::shape_of;
@@ -18,15 +20,24 @@ const PLAIN_FIELDS: [&str; 9] =
 
 pub(super) fn check(reader: &mut Reader<'_>, root: &Node) {
     root.texts(&mut |node, text| {
-        if !text.contains(['{', '$']) {
+        let comment = node.layout.as_deref().map_or("", |layout| &layout.comment);
+        if !text.contains(['{', '$']) && comment.is_empty() {
             return;
         }
         let field = node.pointer.rsplit('/').next().unwrap_or_default();
+        // Scripts have a check of their own.
+        if comment.starts_with(|first: char| first == '$' || first.is_ascii_digit()) && field != "run" {
+            let warning = format!(
+                "YAML takes `#{}` for a comment: put the whole text in quotes, or a space after the `#`",
+                quoted(comment)
+            );
+            reader.report.warn_since_0_4(node, &warning);
+        }
         // The name of a step may be the first line of its script.
         if matches!(field, "description" | "name") || node.pointer.split('/').any(is_extension) {
             return;
         }
-        if let Some((written, path)) = in_brackets(text) {
+        if let Some((written, path)) = template::outside_expressions(text).into_iter().find_map(in_brackets) {
             if matches!(field, "run" | "script" | "check") {
                 // The script may write a template for another program.
                 let advice = format!(
@@ -83,8 +94,8 @@ fn in_brackets(text: &str) -> Option<(&str, &str)> {
             let (path, rest) = inside.split_at(inside.find(|letter| !is_of_name(letter) && letter != '.')?);
             let after = rest.trim_start_matches(' ').strip_prefix(closing)?;
             // An expression has a `$` before its braces, and so has the escaped form.
-            let is_quoted = text[..start].ends_with("${{ '") || text[..start].ends_with('$');
-            (!is_quoted && is_known(path)).then(|| (&text[start..text.len() - after.len()], path))
+            (!text[..start].ends_with('$') && is_known(path))
+                .then(|| (&text[start..text.len() - after.len()], path))
         })
     })
 }

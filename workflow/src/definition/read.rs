@@ -16,6 +16,7 @@ use super::{
     matrix::Axis,
     name_warnings,
     names::Use,
+    script_slips::Earlier,
     script_variables::Assigned,
     suggest::did_you_mean,
     template,
@@ -75,6 +76,7 @@ pub(super) struct Reader<'c> {
     pub(super) null_paths: Vec<([&'static str; 2], &'static str)>,
     /// The variables of the scripts that have been read.
     pub(super) assigned: Assigned,
+    pub(super) earlier_scripts: Earlier,
     /// The local variables in scope, such as the item of a `foreach` or the `output` of a step.
     pub(super) bound: Vec<Text>,
     /// Names of the entries in the `env` of the workflow and of each enclosing template.

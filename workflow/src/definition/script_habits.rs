@@ -100,8 +100,11 @@ pub(super) fn check(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) {
     super::script_variables::check(reader, node, &text, is_covered);
     super::publish_warnings::check(&mut reader.report, node, &text, own, is_set);
     let line = line.unwrap_or_default();
-    let lost = lost_commands::warnings(node, &text).into_iter().chain(lost_failures::warning(&text, line));
-    lost.for_each(|warning| reader.report.warn_since_0_4(node, &warning));
+    lost_commands::check(&mut reader.report, node, &text);
+    if let Some(warning) = lost_failures::warning(&text, line) {
+        reader.report.warn_since_0_4(node, &warning);
+    }
+    super::script_slips::check(reader, step, node, &text);
     advise_on_processes(reader, node, &text, line);
     advise_on_tools(reader, node, &text);
 }

@@ -40,6 +40,18 @@ pub(super) fn in_caller(text: &str) -> String {
     marked + &text[from..]
 }
 
+/// The parts of a string around the insides of its expressions.
+pub(super) fn outside_expressions(text: &str) -> Vec<&str> {
+    let (mut parts, mut from) = (Vec::new(), 0);
+    for expression in expressions(text).flatten() {
+        let start = expression.as_ptr().addr() - text.as_ptr().addr();
+        parts.push(&text[from..start]);
+        from = start + expression.len();
+    }
+    parts.push(&text[from..]);
+    parts
+}
+
 /// Whether a string contains template syntax.
 pub(super) fn has_any(text: &str) -> bool {
     text.contains("${{")

@@ -70,6 +70,12 @@ fn a_joined_line_is_named_unless_it_continues_its_command() {
         (" >\ndocker run --rm image\nnpm test", ""),
         (" >\nuv run\npytest -q", ""),
         (" >\nA=1 B=2\nmake test", ""),
+        (" >\nuv run --with x\npytest -q", ""),
+        (" >\nmicromamba run -n test\npytest -q", ""),
+        (" >\ncross-env A=1\nnpm test", ""),
+        (" >\nshellcheck a.sh\n./b.sh", ""),
+        // A program outside the list looks like an argument.
+        (" >\necho testing\nmix test", ""),
         (" >\ncat a |\ngrep b", ""),
         (" >\nmake;\nmake test", ""),
         (" >\nsh -c \"cd a &&\nmake test\"", ""),
@@ -102,6 +108,8 @@ fn a_script_that_the_shell_refuses_gets_a_warning() {
         (" |\necho if do case\ncat a | while read b; do c & done > d", ""),
         (" |\nif a; then cat <<END\nit's\nEND\nfi", ""),
         (" a=$(if b; then echo c; fi)", ""),
+        (" |\necho \"${MSG:-\"can't build\"}\"", ""),
+        (" |\ncase a in\nif | x ) make ;;\nesac", ""),
     ]);
 }
 
@@ -112,6 +120,11 @@ fn a_failure_that_the_script_expects_gets_no_warning() {
         (" |\n! grep FIXME a.txt\necho done", "write `if grep FIXME a.txt; then exit 1; fi`"),
         (" |\n[ -f a ] && rm a\nmake", ""),
         (" |\ncommand -v a && a\nmake", ""),
+        (" |\ngrep -Eq x f && A=1\nmake", ""),
+        (" |\ncmp -s a b && echo same\nmake", ""),
+        (" |\ngit diff --quiet && echo clean\nmake", ""),
+        (" |\nfor a in 1 2; do\ncurl a && { echo up; break; }\nsleep 1\ndone", ""),
+        (" |\nset +o errexit\nmake && make test\nmake clean", ""),
         (" |\ngrep -q a b && echo found\nmake", ""),
         (" |\nif make && make test\nthen echo a; fi\nmake", ""),
         (" |\nwhile ! curl a; do sleep 1; done\nmake", ""),

@@ -71,7 +71,7 @@ fn the_outputs_of_a_script_are_guessed_from_its_text() {
         ("echo version=1 >> $ORC_OUTPUT", "version", ""),
         ("echo version=1 >> $ORC_OUTPUT", "verison", "did you mean `version`?"),
         ("echo version=1 >> $ORC_OUTPUT", "sha", "let the script run"),
-        ("./build.sh", "version", ""),
+        ("./build.sh --version=1", "version", ""),
         ("./build.sh", "exit_code", "did you mean `exitCode`?"),
         ("VERSION=$(cat v); make", "version", "let the script run `echo \"version=…\""),
         ("jq .info a.json > $ORC_OUTPUT", "version", ""),
@@ -131,7 +131,10 @@ fn a_comparison_with_a_text_outside_the_schema_never_holds() {
 #[test]
 fn a_tool_or_schema_that_cannot_work_is_found_before_the_agent_is_paid() {
     check(&[
-        ("- agent: { AGENT, allowedTools: [Read, 'Bash(npm test)', mcp__docs__search, Skill] }", ""),
+        (
+            "- agent: { AGENT, allowedTools: [Read, 'Bash(npm test)', mcp__docs__search, Skill, NotebookRead] }",
+            "",
+        ),
         (
             "- agent: { AGENT, allowedTools: [read] }",
             "has no tool `read`, so this allows nothing: write `Read`",
@@ -151,6 +154,7 @@ fn a_tool_or_schema_that_cannot_work_is_found_before_the_agent_is_paid() {
             "- agent: { AGENT, outputSchema: { properties: { name: {} }, required: [nmae] } }",
             "did you mean `name`?",
         ),
+        ("- agent: { AGENT, outputSchema: { type: string, nullable: true } }", "write `type: [string,"),
         ("- approval: { prompt: Go, form: { ticket: string } }", "JSON Schema ignores `ticket`"),
     ]);
 }

@@ -16,6 +16,12 @@ fn a_known_name_in_other_brackets_stays_text() {
         ("- { run: x, env: { A: '${{ git.sha }}', B: '$${{ git.sha }}' } }", ""),
         ("- { run: x, env: { A: \"${{ '{{ git.sha }}' }}\", B: \"${{ '${git.sha}' }}\" } }", ""),
         ("- { run: x, env: { A: '{{ .Values.a }} {{ user.name }} {{ git.config }} {{' } }", ""),
+        ("- { run: x, env: { A: \"${{ 'x {{ git.sha }}' }}\" } }", ""),
+        (
+            "- agent:\n    provider: p\n    prompt: Fix issue #${{ git.pr }} now",
+            "YAML takes `#${{ git.pr }} now` for a comment",
+        ),
+        ("- agent:\n    provider: p\n    prompt: Fix it # 2 rounds", ""),
         ("- { run: x, description: 'not {{ git.sha }}' }", ""),
     ]);
 }
@@ -104,5 +110,26 @@ fn a_pattern_is_neither_a_regular_expression_nor_a_list() {
         (&steps("branches: 'main, develop'"), "write a list, as in `branches: [a, b]`"),
         (&steps("paths: 'src/**,docs'"), "write a list"),
         (&steps("tags: ['v1.*', '{a,b}', 'v[^0]'], paths: ['**/.*', 'My Files/**']"), ""),
+    ]);
+}
+
+#[test]
+fn a_habit_of_the_terminal_gets_a_warning() {
+    check(&[
+        ("- run: TAG = $(git describe)", "write `TAG=…` without spaces"),
+        ("- run: test A = B", ""),
+        ("- run: sudo apt-get install jq", "add `-y`"),
+        ("- run: apt-get -qy install jq", ""),
+        ("- run: npm start\n- run: npm run e2e", "declare it in `services`"),
+        ("- run: npm start & npm run e2e", ""),
+        ("- run: npm test\n- run: npm ci", "`npm test` comes before this installation"),
+        ("- run: npm ci\n- run: npm test\n- { run: npm ci, workdir: web }", ""),
+        (
+            "- run: . .venv/bin/activate; pip install .\n- run: pytest",
+            "`pytest` runs without the environment",
+        ),
+        ("- run: . .venv/bin/activate; pip install .\n- run: . .venv/bin/activate; pytest", ""),
+        ("- run: . .venv/bin/activate; echo .venv/bin >> $ORC_PATH\n- run: pytest", ""),
+        ("- { run: x, artifacts: { paths: [dist/], expire_in: 1 week } }", "`expire_in` is one of its own"),
     ]);
 }

@@ -1,0 +1,99 @@
+//! Warns about commands that a person's terminal forgives, and a step does not. All of these checks guess.
+
+use super::{
+    placeholders::is_capitalized,
+    read::Reader,
+    shell_text::{Command, ShellText, is_of_name},
+    tree::Node,
+};
+
+/// The first words of commands that usually run until they are stopped.
+const SERVERS: [&[&str]; 12] = [
+    &["npm", "start"],
+    &["npm", "run", "start"],
+    &["npm", "run", "dev"],
+    &["npm", "run", "serve"],
+    &["yarn", "start"],
+    &["yarn", "dev"],
+    &["pnpm", "start"],
+    &["pnpm", "dev"],
+    &["flask", "run"],
+    &["uvicorn"],
+    &["python", "manage.py", "runserver"],
+    &["python3", "-m", "http.server"],
+];
+const OF_ENVIRONMENT: [&str; 8] = ["python", "python3", "pip", "pytest", "tox", "mypy", "ruff", "flake8"];
+
+/// What the scripts that come earlier in the file have done.
+#[derive(Default)]
+pub(super) struct Earlier {
+    /// A virtual environment of Python was activated, and ended with its script.
+    has_activated: bool,
+    has_extended_path: bool,
+    has_installed: bool,
+    /// `npm test` came before any installation.
+    has_tested_first: bool,
+}
+
+pub(super) fn check(reader: &mut Reader<'_>, step: &Node, script: &Node, text: &ShellText) {
+    let mut warnings: Vec<String> = text.commands.iter().filter_map(slip).collect();
+    let (earlier, mut is_active) = (&mut reader.earlier_scripts, false);
+    earlier.has_extended_path |=
+        script.text().is_some_and(|text| text.contains("ORC_PATH") || text.contains("ORC_ENV"));
+    for command in &text.commands {
+        match command.words().as_slice() {
+            ["source" | ".", file] => is_active |= file.ends_with("/activate"),
+            [program, ..]
+                if OF_ENVIRONMENT.contains(program)
+                    && !command.code.contains("venv")
+                    && !is_active
+                    && earlier.has_activated
+                    && !earlier.has_extended_path =>
+            {
+                warnings.push(format!(
+                    "`{program}` runs without the environment that an earlier script has activated: let that script run \
+                     `echo .venv/bin >> \"$ORC_PATH\"`"
+                ));
+            }
+            ["npm", "test"] => {
+                earlier.has_tested_first |= !earlier.has_installed && step.get("needs").is_none()
+            }
+            ["npm", "ci" | "install" | "i", ..] if earlier.has_tested_first && !earlier.has_installed => {
+                earlier.has_installed = true;
+                warnings.push(
+                    "`npm test` comes before this installation: steps run in the order of the file"
+                        .to_owned(),
+                );
+            }
+            words => {
+                earlier.has_installed |= words.iter().any(|word| matches!(*word, "ci" | "install" | "i"))
+            }
+        }
+    }
+    earlier.has_activated |= is_active;
+    warnings.iter().for_each(|warning| reader.report.advise(script, warning));
+}
+
+fn slip(command: &Command) -> Option<String> {
+    let words = command.words();
+    let words = match words.as_slice() {
+        ["sudo" | "export", rest @ ..] => rest,
+        all => all,
+    };
+    let says_yes = |word: &&str| {
+        matches!(*word, "--yes" | "--assume-yes" | "-qq")
+            || (word.starts_with('-') && !word.starts_with("--") && word.contains('y'))
+    };
+    match words {
+        [name, "=", ..] if is_capitalized(name) && name.chars().all(is_of_name) => {
+            Some(format!("the shell runs `{name}` as a command: write `{name}=…` without spaces"))
+        }
+        [program @ ("apt-get" | "apt"), ..] if words.contains(&"install") && !words.iter().any(says_yes) => {
+            Some(format!("`{program} install` may ask a question, and then fails without a terminal: add `-y`"))
+        }
+        _ if command.code.contains('&') => None,
+        _ => SERVERS.into_iter().find(|server| words.starts_with(server)).map(|server| {
+            format!("`{}` usually runs until it is stopped, so later commands never start: declare it in `services`", server.join(" "))
+        }),
+    }
+}
