@@ -81,6 +81,6 @@ pub(super) fn show(
         Some(node) if node.http_port != 7420 || context.is_some() => format!(" --addr {first}"),
         Some(_) | None => String::new(),
     };
-    let example = "orc run examples/data-processing.yaml --watch";
+    let example = "orc init && orc run .orc/ci.yaml --watch";
     note(&format!(" Try: orc status -w{addr}   ·   {example}{addr}   ·   Ctrl-C ends it"));
 }

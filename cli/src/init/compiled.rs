@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{
-    project::{Project, Recipe, texts},
+    project::{Project, Recipe, members_of},
     registries,
 };
 use crate::Failure;
@@ -13,7 +13,7 @@ pub(super) fn rust(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
         return Ok(None);
     };
     let locked = if project.has("Cargo.lock") { " --locked" } else { "" };
-    let mut members = texts(&manifest["workspace"]["members"]);
+    let mut members = members_of(&manifest["workspace"]);
     // A dependency with a path is a member without being listed.
     if manifest["workspace"].is_object() {
         let tables = [
@@ -38,6 +38,7 @@ pub(super) fn rust(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
 pub(super) fn go(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
     Ok(project.has("go.mod").then(|| Recipe {
         program: Some("go"),
+        lacks_tests: !project.has_any(|name| name.ends_with("_test.go")),
         hosts: registries::of_go(),
         ..Recipe::new("Go", &["go.mod"], "go test ./...".to_owned())
     }))

@@ -47,8 +47,10 @@ pub(super) fn gradle(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
     if !GRADLE_FILES.iter().any(|name| project.has(name)) {
         return Ok(None);
     }
-    let (wrapper, text) =
-        (wrapper(project, "gradlew"), GRADLE_FILES.map(|name| project.text(name)).join("\n"));
+    let (wrapper, text) = (
+        wrapper(project, "gradlew").or_else(|| wrapper(project, "../gradlew").filter(|_| project.is_inner)),
+        GRADLE_FILES.map(|name| project.text(name)).join("\n"),
+    );
     // A daemon would end with its step anyway.
     let test = format!("{} --no-daemon test", wrapper.as_deref().unwrap_or("gradle"));
     Ok(Some(Recipe {
@@ -65,7 +67,7 @@ pub(super) fn gradle(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
 /// A wrapper that was committed on Windows is not executable.
 fn wrapper(project: &Project<'_>, name: &str) -> Option<String> {
     let mode = project.root.join(name).metadata().ok()?.permissions().mode();
-    Some(if mode & 0o100 == 0 { format!("bash {name}") } else { format!("./{name}") })
+    Some(if mode & 0o100 == 0 { format!("bash {name}") } else { format!("./{name}").replace("./../", "../") })
 }
 
 fn modules(project: &Project<'_>) -> Vec<String> {
@@ -73,6 +75,11 @@ fn modules(project: &Project<'_>) -> Vec<String> {
     for at in 0..MODULES_MAX {
         let Some(parent) = found.get(at).cloned() else { break };
         let text = project.text(&format!("{parent}pom.xml"));
+        // A profile may be inactive.
+        let text = text
+            .split("<profiles>")
+            .map(|part| part.split_once("</profiles>").map_or(part, |(_, rest)| rest))
+            .collect::<String>();
         let outside_comments =
             text.split("<!--").map(|part| part.split_once("-->").map_or(part, |(_, rest)| rest));
         let names = outside_comments

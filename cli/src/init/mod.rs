@@ -71,6 +71,7 @@ pub(crate) fn run(out: &Out, args: InitArgs) -> Result<(), Failure> {
     )?;
     warn(&root, &tools);
     warn_of_tests(&survey);
+    out.hint("the steps come from the manifests alone: add the services, generated files and options that your tests need");
     out.hint(&format!("next, while `orc dev` runs in another terminal: orc run {file} --watch"));
     out.hint("to test every push, commit the file and connect the repository: orc repo add URL");
     Ok(())
@@ -91,7 +92,14 @@ fn write(root: &Path, machine: Machine<'_>) -> Result<(PathBuf, Survey, Choice),
 fn warn_of_tests(survey: &Survey) {
     for recipe in &survey.recipes {
         let place = if recipe.folder.is_empty() { String::new() } else { format!("in {}, ", recipe.folder) };
-        recipe.warning.into_iter().for_each(|warning| note(&format!("warning: {place}{warning}")));
+        let no_tests = recipe
+            .lacks_tests
+            .then_some("the project has no tests, so a green run only shows that it builds");
+        recipe
+            .warning
+            .into_iter()
+            .chain(no_tests)
+            .for_each(|warning| note(&format!("warning: {place}{warning}")));
     }
     if let Some(list) = render::untested(survey) {
         note(&format!(

@@ -13,58 +13,49 @@ use crate::Failure;
 const DEMANDS: [(&str, u32, [u32; 2]); 3] =
     [("pnpm@", 9, [18, 12]), ("pnpm@", 11, [22, 13]), ("cli-dist@", 4, [18, 12])];
 /// A script with one of these words runs the tests of the workspace's packages.
-const WORKSPACE_WORDS: [&str; 11] = [
-    "-r",
-    "--recursive",
-    "--workspaces",
-    "-ws",
-    "workspaces",
-    "--filter",
-    "turbo",
-    "nx",
-    "lerna",
-    "vitest",
-    "jest",
-];
+const WORKSPACE_WORDS: [&str; 8] =
+    ["-r", "--recursive", "--workspaces", "-ws", "workspaces", "turbo", "nx", "lerna"];
 
 pub(super) fn recipe(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
     let Some(manifest) = project.manifest("package.json", orc_workflow::json::parse)? else {
         return Ok(None);
     };
     let (program, install) = package_manager(project, &manifest);
-    let (is_bun, mut members) = (program.contains(" bun@"), members(project, &manifest));
+    let (is_bun, members) = (program.contains(" bun@"), members(project, &manifest));
     let has_test_file =
         || project.has_any(|name| [".test.", ".spec.", "_test."].iter().any(|part| name.contains(part)));
-    let arguments = match test_script(&manifest) {
-        Some(script) => {
-            if !script.split_whitespace().any(|word| WORKSPACE_WORDS.contains(&word)) && script != "bun test"
-            {
-                members.clear();
-            }
-            // `bun test` is Bun's own runner, and not the script.
-            Some(if is_bun { "run test" } else { "test" })
-        }
-        None if has_member_with_tests(project, &members) => Some(for_each_member(&program)),
-        None => (is_bun && has_test_file()).then_some("test"),
-    };
+    let script = test_script(&manifest);
+    // `bun test` is Bun's own runner, and not the script.
+    let mut tests = Vec::from_iter(script.map(|_| if is_bun { "run test" } else { "test" }));
+    let is_recursive =
+        script.is_some_and(|script| script.split_whitespace().any(|word| WORKSPACE_WORDS.contains(&word)));
+    // It is better to run some tests twice than to leave some out.
+    if !is_recursive && has_member_with_tests(project, &members) {
+        tests.push(for_each_member(&program));
+    }
+    tests.extend((tests.is_empty() && is_bun && has_test_file()).then_some("test"));
+    let warning =
+        tests.is_empty().then_some("package.json has no script `test`: add one, or edit the step `test`");
+    tests.extend(warning.map(|_| "test"));
+    let lines: Vec<String> = tests.iter().map(|arguments| format!("{program} {arguments}")).collect();
     Ok(Some(Recipe {
         members,
         install: vec![format!("{program} {install}")],
         tool: Some(tool(project, &manifest, &program)),
         hosts: registries::of_node(project),
-        warning: arguments
-            .is_none()
-            .then_some("package.json has no script `test`: add one, or edit the step `test`"),
-        ..Recipe::new(
-            if is_bun { "Bun" } else { "Node" },
-            &["package.json"],
-            format!("{program} {}", arguments.unwrap_or("test")),
-        )
+        warning,
+        ..Recipe::new(if is_bun { "Bun" } else { "Node" }, &["package.json"], lines.join("\n"))
     }))
 }
 
+/// A script that only prints and exits stands in for missing tests.
 fn test_script(manifest: &Value) -> Option<&str> {
-    manifest["scripts"]["test"].as_str().filter(|test| !test.contains("no test specified"))
+    manifest["scripts"]["test"].as_str().filter(|test| {
+        !test
+            .split(['&', ';'])
+            .filter_map(|command| command.split_whitespace().next())
+            .all(|word| matches!(word, "echo" | "exit" | "true"))
+    })
 }
 
 fn members(project: &Project<'_>, manifest: &Value) -> Vec<String> {
@@ -77,7 +68,7 @@ fn members(project: &Project<'_>, manifest: &Value) -> Vec<String> {
 
 fn has_member_with_tests(project: &Project<'_>, members: &[String]) -> bool {
     let workspace = Recipe { manifests: &["package.json"], members: members.to_vec(), ..Recipe::default() };
-    let mut manifests = project.files.iter().filter(|path| workspace.covers(path));
+    let mut manifests = project.files.iter().filter(|path| path.contains('/') && workspace.covers(path));
     manifests.any(|path| {
         orc_workflow::json::parse(&project.text(path)).is_ok_and(|member| test_script(&member).is_some())
     })
@@ -119,6 +110,9 @@ fn package_manager(project: &Project<'_>, manifest: &Value) -> (String, &'static
         };
         let version = declared_version(manifest, "pnpm@").unwrap_or(fitting);
         return (format!("npx --yes pnpm@{version}"), "install --frozen-lockfile");
+    }
+    if let Some(version) = declared_version(manifest, "pnpm@") {
+        return (format!("npx --yes pnpm@{version}"), "install");
     }
     let has_bun_lock = project.has("bun.lock") || project.has("bun.lockb");
     if let Some(version) = declared_version(manifest, "bun@").or(has_bun_lock.then_some("1")) {

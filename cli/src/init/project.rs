@@ -10,6 +10,8 @@ const HEAD_BYTES: u64 = 4096;
 
 pub(super) struct Project<'p> {
     pub(super) root: PathBuf,
+    /// Whether `root` is a folder below the repository's.
+    pub(super) is_inner: bool,
     /// The paths of the files below `root`, without hidden folders and those of dependencies.
     pub(super) files: Vec<&'p str>,
 }
@@ -60,7 +62,7 @@ pub(super) struct Recipe {
     pub(super) folder: String,
     /// The names of the manifests that `test` stands for, in `folder` and in its `members`.
     pub(super) manifests: &'static [&'static str],
-    /// The folders of the workspace or the modules, from `folder`. A `*` stands for the rest of a path.
+    /// The folders of the workspace or the modules, from `folder`. A `*` stands for any text, and `!` excludes.
     pub(super) members: Vec<String>,
     pub(super) install: Vec<String>,
     pub(super) test: String,
@@ -74,6 +76,8 @@ pub(super) struct Recipe {
     pub(super) needs_tags: bool,
     /// Why `test` cannot pass yet.
     pub(super) warning: Option<&'static str>,
+    /// Whether `test` would only build the project.
+    pub(super) lacks_tests: bool,
 }
 
 impl Recipe {
@@ -90,15 +94,29 @@ impl Recipe {
             }
             _ => return false,
         };
-        let is_member = |member: &String| {
-            let member = member.trim_start_matches("./").trim_end_matches('/');
-            member.split_once('*').map_or(member == inside, |(start, _)| inside.starts_with(start))
+        let matches = |pattern: &str| {
+            let pattern = pattern.trim_start_matches("./").trim_end_matches('/');
+            let mut parts = pattern.split('*');
+            let start = parts.next().unwrap_or_default();
+            if pattern.contains('*') {
+                inside.starts_with(start) && parts.all(|part| inside.contains(part.trim_matches('/')))
+            } else {
+                start == inside
+            }
         };
-        self.manifests.contains(&name) && (inside.is_empty() || self.members.iter().any(is_member))
+        let is_member = self.members.iter().any(|member| matches(member))
+            && !self.members.iter().filter_map(|member| member.strip_prefix('!')).any(matches);
+        self.manifests.contains(&name) && (inside.is_empty() || is_member)
     }
 }
 
 /// The texts in a list of a manifest.
 pub(super) fn texts(list: &serde_json::Value) -> Vec<String> {
     list.as_array().into_iter().flatten().filter_map(|item| item.as_str().map(str::to_owned)).collect()
+}
+
+/// The `members` of a workspace of Cargo or uv, without those in its `exclude`.
+pub(super) fn members_of(workspace: &serde_json::Value) -> Vec<String> {
+    let excluded = texts(&workspace["exclude"]).into_iter().map(|folder| format!("!{folder}"));
+    texts(&workspace["members"]).into_iter().chain(excluded).collect()
 }

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{
-    project::{Project, Recipe, texts},
+    project::{Project, Recipe, members_of},
     registries,
     tools::{Tool, least_of, version_in},
 };
@@ -35,12 +35,12 @@ pub(super) fn recipe(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
     let is_package =
         manifest["project"].is_object() || manifest["build-system"].is_object() || project.has("setup.py");
     let uses_poetry = manifest["tool"]["poetry"].is_object() || project.has("poetry.lock");
-    let members = texts(&manifest["tool"]["uv"]["workspace"]["members"]);
+    let members = members_of(&manifest["tool"]["uv"]["workspace"]);
     let uses_uv = project.has("uv.lock") || !members.is_empty();
     if !is_package && !uses_poetry && !uses_uv && !project.has("requirements.txt") {
         return Ok(None);
     }
-    let packages = test_packages(&manifest);
+    let packages = test_packages(&manifest).or_else(|| extra_of_setup(project));
     let mut install = if uses_uv {
         with_uv(project, packages, !members.is_empty())
     } else if uses_poetry {
@@ -49,8 +49,11 @@ pub(super) fn recipe(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
         with_pip(project, is_package, packages)
     };
     install.push("echo .venv/bin >> \"$ORC_PATH\"".to_owned());
-    let has_pytest_settings =
-        manifest["tool"]["pytest"].is_object() || project.has("pytest.ini") || project.has("conftest.py");
+    let has_pytest_settings = manifest["tool"]["pytest"].is_object()
+        || project.has("pytest.ini")
+        || project.has("conftest.py")
+        || project.has("tests/conftest.py")
+        || ["setup.cfg", "tox.ini"].iter().any(|name| project.text(name).contains("pytest]"));
     let (test, junit) = match project.has("manage.py") && !has_pytest_settings {
         true => ("python manage.py test", None),
         // In the root, the report of an agent that runs this command would become part of its change.
@@ -63,8 +66,8 @@ pub(super) fn recipe(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
         range.split_once("3.").map(|(operator, rest)| format!("{operator}{rest}")).unwrap_or_default();
     let tool =
         Tool { name: "python", version: format!("3.{}", version_in(&minors, 12)), least: least_of(range) };
-    let has_tests =
-        has_pytest_settings || project.has_any(|name| name.ends_with(".py") && name.contains("test"));
+    let has_tests = has_pytest_settings
+        || project.files.iter().any(|path| is_own_test(project, path, !members.is_empty()));
     Ok(Some(Recipe {
         members,
         install,
@@ -76,6 +79,27 @@ pub(super) fn recipe(project: &Project<'_>) -> Result<Option<Recipe>, Failure> {
             .then_some("the project has no file such as test_a.py: add one, or edit the step `test`"),
         ..Recipe::new("Python", &["pyproject.toml", "setup.py"], test.to_owned())
     }))
+}
+
+/// Outside a workspace, a folder with its own manifest has its own dependencies.
+fn is_own_test(project: &Project<'_>, path: &str, is_workspace: bool) -> bool {
+    let is_project = |folder: &str| {
+        !folder.starts_with("test")
+            && ["pyproject.toml", "setup.py", "requirements.txt"]
+                .iter()
+                .any(|name| project.has(&format!("{folder}/{name}")))
+    };
+    path.rsplit('/').next().is_some_and(|name| name.ends_with(".py") && name.contains("test"))
+        && (is_workspace || !path.split_once('/').is_some_and(|(folder, _)| is_project(folder)))
+}
+
+/// `setup.py` is a program, so this only looks for the usual spelling.
+fn extra_of_setup(project: &Project<'_>) -> Option<TestPackages> {
+    let text = project.text("setup.py").replace('\'', "\"") + &project.text("setup.cfg");
+    let (_, extras) = text.split_once("extras_require")?;
+    let is_listed =
+        |name: &&str| extras.contains(&format!("\"{name}\":")) || extras.contains(&format!("\n{name} ="));
+    TEST_NAMES.into_iter().find(is_listed).map(TestPackages::Extra)
 }
 
 fn test_packages(manifest: &Value) -> Option<TestPackages> {
@@ -127,13 +151,15 @@ fn with_pip(project: &Project<'_>, is_package: bool, packages: Option<TestPackag
         }
         None => {}
     }
-    if packages.is_none() || !is_package {
-        let lists = [
-            Some("requirements.txt").filter(|name| project.has(name)),
-            TEST_LISTS.into_iter().find(|name| project.has(name)),
-        ];
-        words.extend(lists.into_iter().flatten().map(|name| format!("-r {name}")));
-    }
+    let lists = [
+        Some("requirements.txt").filter(|name| project.has(name) && (packages.is_none() || !is_package)),
+        // The first four lists are only for tests.
+        TEST_LISTS
+            .into_iter()
+            .take(if packages.is_some() && is_package { 4 } else { TEST_LISTS.len() })
+            .find(|name| project.has(name)),
+    ];
+    words.extend(lists.into_iter().flatten().map(|name| format!("-r {name}")));
     lines.push(format!(".venv/bin/pip install {} pytest", words.join(" ")));
     lines
 }

@@ -1,6 +1,11 @@
 //! Finds the projects in the root and one folder down, and the manifests that their tests leave out.
 
-use std::{collections::VecDeque, fs, path::Path};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    fs,
+    path::Path,
+    process::Command,
+};
 
 use super::{
     compiled, java, node, php,
@@ -124,7 +129,10 @@ pub(super) fn of(root: &Path) -> Result<Survey, Failure> {
     if recipes.iter().any(|recipe| recipe.warning.is_none()) {
         recipes.retain(|recipe| recipe.warning.is_none());
     }
-    let is_untested = |path: &&String| is_manifest(path) && !recipes.iter().any(|recipe| recipe.covers(path));
+    let is_untested = |path: &&String| {
+        (is_manifest(path) && !recipes.iter().any(|recipe| recipe.covers(path)))
+            || is_lone_python(path, &files, &recipes)
+    };
     let untested: Vec<String> = files.iter().filter(is_untested).cloned().collect();
     if recipes.is_empty() {
         let found =
@@ -142,6 +150,7 @@ fn recipes_in(root: &Path, folder: &str, files: &[String]) -> Result<Vec<Recipe>
     let prefix = if folder.is_empty() { String::new() } else { format!("{folder}/") };
     let project = Project {
         root: root.join(folder),
+        is_inner: !folder.is_empty(),
         files: files.iter().filter_map(|path| path.strip_prefix(&prefix)).collect(),
     };
     let found = LANGUAGES.iter().filter_map(|recipe| recipe(&project).transpose());
@@ -155,10 +164,32 @@ fn is_manifest(path: &str) -> bool {
     !is_inner && (MANIFESTS.contains(&name) || MANIFEST_ENDINGS.iter().any(|ending| name.ends_with(ending)))
 }
 
+/// Whether the file is the only sign of a Python project that no step tests.
+fn is_lone_python(path: &str, files: &[String], recipes: &[Recipe]) -> bool {
+    let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
+    let prefix = &path[..path.len() - name.len()];
+    let is_inside = |outer: &str| outer.is_empty() || Path::new(folder).starts_with(outer);
+    ["requirements.txt", "Pipfile", "manage.py"].contains(&name)
+        && !recipes.iter().any(|recipe| recipe.language == "Python" && is_inside(&recipe.folder))
+        && !["pyproject.toml", "setup.py"].iter().any(|other| files.contains(&format!("{prefix}{other}")))
+        && !SIDE_FOLDERS.iter().any(|side| is_inside(side))
+}
+
+/// The folders and files that git ignores, because a checkout lacks them. A folder ends with `/`.
+fn ignored(root: &Path) -> BTreeSet<String> {
+    let arguments = ["ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--directory"];
+    let listed = root
+        .join(".git")
+        .exists()
+        .then(|| Command::new("git").args(arguments).current_dir(root.join(".")).output().ok());
+    let text = listed.flatten().map(|output| output.stdout).unwrap_or_default();
+    String::from_utf8_lossy(&text).split('\0').map(str::to_owned).collect()
+}
+
 /// Lists the upper folders first. It follows no link to a folder, and enters no other repository.
 fn files_below(root: &Path) -> Vec<String> {
     let (mut files, mut open) = (Vec::new(), VecDeque::from([String::new()]));
-    let mut count = 0;
+    let (mut count, ignored) = (0, ignored(root));
     while let Some(prefix) = open.pop_front().filter(|_| count < ENTRIES_MAX) {
         let mut entries: Vec<_> =
             fs::read_dir(root.join(".").join(&prefix)).into_iter().flatten().flatten().collect();
@@ -166,6 +197,9 @@ fn files_below(root: &Path) -> Vec<String> {
         count += entries.len();
         for entry in entries {
             let name = entry.file_name().to_string_lossy().into_owned();
+            if ignored.contains(&format!("{prefix}{name}")) || ignored.contains(&format!("{prefix}{name}/")) {
+                continue;
+            }
             if !entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                 files.push(format!("{prefix}{name}"));
             } else if !name.starts_with('.')

@@ -225,7 +225,15 @@ fn the_members_of_a_workspace_are_tested_once() {
     let root =
         |script: &str| json!({ "workspaces": ["packages/*"], "scripts": { "test": script } }).to_string();
     check_survey(&[("package.json", &root("turbo run test")), member], "Node", &[]);
-    check_survey(&[("package.json", &root("node check.js")), member], "Node", &[member.0]);
+    check(&[("package.json", &root("node check.js")), member], &["npm test\n      npm test --workspaces"]);
+    let cargo = ("Cargo.toml", "[workspace]\nmembers = ['crates/*']\nexclude = ['crates/b']");
+    check_survey(
+        &[cargo, ("crates/a/Cargo.toml", ""), ("crates/b/Cargo.toml", "")],
+        "Rust",
+        &["crates/b/Cargo.toml"],
+    );
+    let pom = ("pom.xml", "<profiles><module>x/it</module></profiles>");
+    check_survey(&[pom, ("x/it/pom.xml", "")], "Maven", &["x/it/pom.xml"]);
     check(
         &[("package.json", &root("echo no test specified")), member],
         &["run: npm test --workspaces --if-present\n"],
@@ -259,4 +267,42 @@ fn tools_are_turned_on_where_the_machine_lacks_a_version() {
     assert!(warnings[0].contains("needs node 22.13 or newer, and this machine has 20.20"), "{warnings:?}");
     assert!(warnings[1].contains("has no `mvn`"), "{warnings:?}");
     assert_eq!(tools::of_this_machine(folder.path(), "python3").unwrap()[0], 3);
+}
+
+#[test]
+fn a_python_project_without_a_usual_manifest_is_not_overlooked() {
+    let web = ("frontend/package.json", PACKAGE.1);
+    for path in ["backend/Pipfile", "backend/manage.py", "services/api/requirements.txt"] {
+        check_survey(&[web, (path, ""), ("docs/requirements.txt", "")], "Node in frontend", &[path]);
+    }
+    let files = [("requirements.txt", "mkdocs"), ("backend/requirements.txt", ""), ("backend/test_a.py", "")];
+    check_survey(&files, "Python in backend", &["requirements.txt"]);
+    check(&[("requirements.txt", ""), ("manage.py", ""), ("setup.cfg", "[tool:pytest]")], &["-m pytest"]);
+    check(
+        &[("setup.py", "extras_require={'tests': []}"), ("requirements-test.txt", "")],
+        &["-e '.[tests]' -r requirements-test.txt"],
+    );
+}
+
+#[test]
+fn a_placeholder_and_an_ignored_folder_are_no_tests() {
+    check_survey(
+        &[("go.mod", ""), ("package.json", r#"{"scripts": {"test": "echo later && exit 0"}}"#)],
+        "Go",
+        &["package.json"],
+    );
+    let folder = folder_with(&[("go.mod", ""), ("tmp/package.json", PACKAGE.1), (".gitignore", "tmp")]);
+    assert!(
+        std::process::Command::new("git")
+            .args(["init", "-q"])
+            .current_dir(&folder)
+            .status()
+            .unwrap()
+            .success()
+    );
+    let survey = survey::of(folder.path()).unwrap();
+    assert_eq!((&*survey.description(), survey.untested.len()), ("Go", 0));
+    assert!(survey.recipes[0].lacks_tests);
+    check(&[("gradlew", ""), ("it/settings.gradle", "")], &["run: bash ../gradlew --no-daemon"]);
+    check(&[("package.json", r#"{"packageManager": "pnpm@10.0.0"}"#)], &["pnpm@10.0.0 install\n"]);
 }
