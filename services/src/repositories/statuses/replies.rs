@@ -3,7 +3,6 @@
 
 use std::{collections::BTreeMap, iter::successors, time::Duration};
 
-use orc_api::questions::Question;
 use orc_domain::{
     Command, DeliveryCommand, IntakeCommand, Json, RuleChange, Run, RunId, ShownDecision, State, StepIx,
     Text, WorkCommand, WorkKey,
@@ -76,9 +75,7 @@ impl Reporter {
         let masks = cluster.masks_of(run).await?;
         masks.hide_in_json([&mut request]);
         let request: Value = json_text::parse_stored(request.get()).unwrap_or_default();
-        let is_plain = request["kind"] == Question::KIND_DEFAULT && request["form"].is_null();
-        let takes_reply =
-            is_plain && open.approvers.is_empty() && open.self_approval && open.budget.is_none();
+        let takes_reply = crate::repositories::work::standing::takes_reply(open);
         Ok(Asked {
             id: (run.id, step, Some(number)),
             takes_reply,

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, iter::successors};
 
-use orc_domain::{BlockerState, RunId, State, Ticket, WaitsOn, WorkHold, WorkItem, WorkOutcome};
+use orc_api::questions::Question;
+use orc_domain::{
+    BlockerState, OpenQuestion, RunId, State, Ticket, WaitsOn, WorkHold, WorkItem, WorkOutcome,
+};
 
 use crate::repositories::comment_text::COMMAND;
 
@@ -50,6 +53,14 @@ impl Actor {
     }
 }
 
+/// Whether a writer can answer on the issue. Permissions, forms and budgets need an approver of the cluster.
+pub(in crate::repositories) fn takes_reply(open: &OpenQuestion) -> bool {
+    let request: serde_json::Value =
+        orc_internal::json_text::parse_stored(open.request.as_str()).unwrap_or_default();
+    let is_plain = request["kind"] == Question::KIND_DEFAULT && request["form"].is_null();
+    is_plain && open.approvers.is_empty() && open.self_approval && open.budget.is_none()
+}
+
 impl<'a> Standings<'a> {
     pub(in crate::repositories) fn new(state: &'a State) -> Standings<'a> {
         let decision = |(id, step)| {
@@ -57,7 +68,7 @@ impl<'a> Standings<'a> {
             let top = successors(Some(run), |run| state.runs.get(&run.parent.as_ref()?.run)).last()?;
             let kind = match run.steps.get(usize::from(step)).and_then(|step| step.open_questions().next()) {
                 Some((_, open)) if open.budget.is_some() => Decision::Budget,
-                Some((_, open)) if open.approvers.is_empty() && open.self_approval => Decision::Question,
+                Some((_, open)) if takes_reply(open) => Decision::Question,
                 _ => Decision::Approval,
             };
             Some((top.id, kind))
