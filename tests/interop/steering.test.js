@@ -147,6 +147,16 @@ describe("blockers", { concurrency: true }, () => {
     await site.shows(linked, /no longer waits/);
   });
 
+  test("a blocker in a numbered list, a checklist, a form's field or a wrapped line is not overlooked", async () => {
+    const [first, second] = [await site.open("One"), await site.open("Two")];
+    const forms = ["Blocked by:\n1. A\n   the schema\n2. B", "- [ ] Blocked by A\n- [ ] __Blocked by__ B", "### Blocked by\n\nA, B", "Blocked by A,\nB"];
+    for (const form of forms) {
+      const issue = await site.assign("Form", { body: form.replace("A", `#${first}`).replace(/B$/, `#${second}`) });
+      const { reason } = await until("it has a verdict", () => site.row(issue).then((row) => row?.phase !== "queued" && row));
+      assert.match(reason, new RegExp(`waits for #${first}, #${second}\\.`), form);
+    }
+  });
+
   for (const end of ["close", "delete"]) {
     test(`a blocker that ends without a merge (${end}) needs a writer's start`, async () => {
       const [blocker, title] = [await site.open("Needless"), `After ${end}`];

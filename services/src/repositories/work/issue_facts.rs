@@ -55,26 +55,50 @@ pub(in crate::repositories) struct NamedBlockers {
     pub(in crate::repositories) others: BTreeSet<String>,
 }
 
-/// Reads lines such as `Blocked by #3 and #4`, and a list below a bare `Blocked by:`. `prefix` is `#`, or a team's key
-/// and a hyphen.
+/// What precedes a line of the body.
+#[derive(Clone, Copy)]
+enum Context {
+    Other,
+    /// A bare `Blocked by`.
+    Heading,
+    /// The list below such a heading.
+    List,
+    /// A line with blockers, which the next one may continue.
+    Line,
+}
+
+/// Reads lines such as `Blocked by #3 and #4`, and a list or a line below a bare `Blocked by:`. `prefix` is `#`, or a
+/// team's key and a hyphen.
 pub(in crate::repositories) fn named_blockers(issue: &Issue, prefix: &str) -> NamedBlockers {
-    let (mut named, mut is_in_list) = (NamedBlockers::default(), false);
-    for line in prose_lines(&issue.body).into_iter().map(str::trim).filter(|line| !line.is_empty()) {
-        let rest = rest_after(line, BLOCKED_BY).map(|rest| rest.trim_matches([' ', ':', '*', '.']));
-        let item = line.strip_prefix(['-', '*', '+']).filter(|item| is_in_list && item.starts_with(' '));
-        is_in_list = rest.map_or(item.is_some(), str::is_empty);
-        if let Some(text) = rest.or(item) {
-            named.add(text.trim(), prefix, &issue.url);
-        }
+    let (mut named, mut context) = (NamedBlockers::default(), Context::Other);
+    for line in prose_lines(&issue.body) {
+        let rest = rest_after(line, BLOCKED_BY).or_else(|| rest_after(line, "Blocked-by"));
+        let rest = rest.map(|rest| rest.trim_matches([' ', ':', '*', '_', '.']));
+        let (item, has_reference) = (list_item(line), words(line).any(is_reference));
+        let begins_with_reference = words(item.unwrap_or(line)).next().is_some_and(is_reference);
+        let (text, next) = match (rest, context) {
+            (Some(""), _) => ("", Context::Heading),
+            (Some(rest), _) => (rest, Context::Line),
+            (None, Context::Heading | Context::List) if line.trim().is_empty() => ("", context),
+            (None, Context::Heading | Context::List) if item.is_some() => {
+                (item.unwrap_or(line), Context::List)
+            }
+            (None, Context::List) if line.starts_with([' ', '\t']) => {
+                (if has_reference { line } else { "" }, Context::List)
+            }
+            (None, Context::Heading) if has_reference => (line, Context::Line),
+            (None, Context::Line) if begins_with_reference => (line, Context::Line),
+            (None, _) => ("", Context::Other),
+        };
+        named.add(text.trim(), prefix, &issue.url);
+        context = next;
     }
     named
 }
 
 impl NamedBlockers {
     fn add(&mut self, text: &str, prefix: &str, own_url: &str) {
-        let is_part = |sign: char| sign.is_alphanumeric() || "#!/-_:.".contains(sign);
-        let words = text.split(|sign| !is_part(sign)).map(|word| word.trim_matches(['.', ':', '/', '_']));
-        let references: Vec<&str> = words.filter(|word| is_reference(word)).collect();
+        let references: Vec<&str> = words(text).filter(|word| is_reference(word)).collect();
         if references.is_empty()
             && !["", "-", "n/a", "none", "nothing"].contains(&text.to_lowercase().as_str())
         {
@@ -96,6 +120,11 @@ impl NamedBlockers {
     }
 }
 
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    let parts = text.split(|sign: char| !sign.is_alphanumeric() && !"#!/-_:.".contains(sign));
+    parts.map(|word| word.trim_matches(['.', ':', '/', '_'])).filter(|word| !word.is_empty())
+}
+
 /// Such as `#3`, `acme/lib#3`, `!3`, `OPS-3` or an address.
 fn is_reference(word: &str) -> bool {
     let start = word.trim_end_matches(|sign: char| sign.is_ascii_digit());
@@ -107,10 +136,24 @@ fn is_reference(word: &str) -> bool {
             && (start.ends_with(['#', '!']) || start.strip_suffix('-').is_some_and(is_team))
 }
 
-/// The rest of a line that begins with these words, also in a list, as a heading or in bold.
+/// The rest of a line that begins with these words, also in a list, as a heading, with emphasis or after a symbol. Words
+/// that are quoted, struck out or in a tag do not count.
 fn rest_after<'a>(line: &'a str, words: &str) -> Option<&'a str> {
-    let (start, rest) = line.trim_start_matches([' ', '-', '*', '#']).split_at_checked(words.len())?;
-    start.eq_ignore_ascii_case(words).then(|| rest.trim())
+    let text = list_item(line).unwrap_or(line);
+    let text = text.trim_start_matches(|sign: char| !sign.is_alphanumeric() && !"<>~`\"".contains(sign));
+    let (start, rest) = text.split_at_checked(words.len())?;
+    let is_whole = !words.ends_with(char::is_alphabetic) || !rest.starts_with(char::is_lowercase);
+    (start.eq_ignore_ascii_case(words) && is_whole).then(|| rest.trim())
+}
+
+/// The text of an item, without its bullet or number and its checkbox.
+fn list_item(line: &str) -> Option<&str> {
+    let (mark, text) = line.trim_start().split_once([' ', '\t'])?;
+    let is_numbered = mark.strip_suffix(['.', ')']).is_some_and(|number| number.parse::<u32>().is_ok());
+    let text = text.trim();
+    let text =
+        ["[ ]", "[x]", "[X]"].into_iter().find_map(|checkbox| text.strip_prefix(checkbox)).unwrap_or(text);
+    (is_numbered || ["-", "*", "+"].contains(&mark)).then_some(text)
 }
 
 /// Tells the task `id` of the plan in the issue `parent` from all other issues.
@@ -146,6 +189,12 @@ mod tests {
             ("## Blocked by\n\n- #3\n* [ ] #4\n\nSee:\n- #5", "#", "3 4"),
             ("Blocked by the move", "#", "\"the move\""),
             ("Blocked by: None\nBlocked by:\n\nText", "#", ""),
+            ("### Blocked by\n\n#3\n#4\n\n#5 is related", "#", "3 4"),
+            ("### Blocked by\n\n_No response_", "#", ""),
+            ("Blocked by:\n1. #3\n   the schema\n2) #4", "#", "3 4"),
+            ("Blocked by #3,\n#4\nBlocks #5", "#", "3 4"),
+            ("- [x] Blocked by #3\n1. Blocked-by: #4\n⛔ __Blocked by__ #5", "#", "3 4 5"),
+            ("~~Blocked by #3~~\n<!-- Blocked by #4 -->\nBlocked bytes", "#", ""),
             ("Blöcked é", "#", ""),
         ] {
             let issue = Issue { url: "https://host.test/a/b/issues/9".to_owned(), ..with_body(body) };
