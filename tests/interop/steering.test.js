@@ -266,6 +266,15 @@ describe("other work", { concurrency: true }, () => {
     });
   }
 
+  test("an unclear line about the branch starts no work on another branch", async () => {
+    const lines = { "**Branch**: gone": "gone", "Branch: gone (LTS)": "gone (LTS)", "Branch: main\nBranch: old": "main and old" };
+    for (const [body, name] of Object.entries(lines)) {
+      const issue = await site.assign("Unclear", { body });
+      const { reason } = await until("it has a verdict", () => site.row(issue).then((row) => row?.phase !== "queued" && row));
+      assert.ok(reason.includes(`names the branch \`${name}\``), `${body}: ${reason}`);
+    }
+  });
+
   test("a command repairs a person's pull request through one into its branch", async () => {
     await push({ broken: "" }, "topic");
     const pull = await site.host.repository.pullRequest("topic");

@@ -21,7 +21,8 @@ impl Turn<'_> {
     /// The commit from which an agent would start.
     pub(super) async fn tip_for(&mut self, issue: &Issue) -> Result<Option<Text>, RepositoryError> {
         let branch = self.target_of(issue);
-        if branch.starts_with(GitOrigin::AGENT_BRANCHES) || branch.contains(char::is_control) {
+        let is_malformed = branch.contains(|sign: char| sign.is_control() || sign == ' ');
+        if branch.starts_with(GitOrigin::AGENT_BRANCHES) || is_malformed {
             return Ok(None);
         }
         self.current_sha(&reference::of_branch(&branch)).await

@@ -36,16 +36,16 @@ pub(in crate::repositories) fn priority_named(word: &str) -> Option<Priority> {
     Priority::ALL.into_iter().find(|(_, name)| name.eq_ignore_ascii_case(word)).map(|(priority, _)| priority)
 }
 
-/// Gitea's field, or a line `Branch: release-1`.
+/// Gitea's field, or a line `Branch: release-1`. Several words or differing lines give a text with a space. No branch has
+/// such a name, so the issue waits.
 pub(in crate::repositories) fn branch(issue: &Issue) -> Option<String> {
-    let lines = prose_lines(&issue.body)
-        .into_iter()
-        .filter_map(|line| rest_after(line, "Branch:"))
-        .map(|rest| rest.trim_matches([' ', '`', '*']));
-    issue
-        .branch
-        .clone()
-        .or_else(|| lines.into_iter().find(|name| !name.is_empty() && !name.contains(' ')).map(str::to_owned))
+    let name_in = |line: &str| {
+        let rest = rest_after(line, "Branch")?.trim_start_matches(['*', '_']).strip_prefix(':')?;
+        let name = rest.trim_start_matches('_').replace(['`', '*'], "");
+        Some(name.trim().to_owned()).filter(|name| !name.is_empty())
+    };
+    let names: BTreeSet<String> = prose_lines(&issue.body).into_iter().filter_map(name_in).collect();
+    issue.branch.clone().or_else(|| (!names.is_empty()).then(|| Vec::from_iter(names).join(" and ")))
 }
 
 #[derive(Default)]
@@ -142,8 +142,7 @@ fn rest_after<'a>(line: &'a str, words: &str) -> Option<&'a str> {
     let text = list_item(line).unwrap_or(line);
     let text = text.trim_start_matches(|sign: char| !sign.is_alphanumeric() && !"<>~`\"".contains(sign));
     let (start, rest) = text.split_at_checked(words.len())?;
-    let is_whole = !words.ends_with(char::is_alphabetic) || !rest.starts_with(char::is_lowercase);
-    (start.eq_ignore_ascii_case(words) && is_whole).then(|| rest.trim())
+    (start.eq_ignore_ascii_case(words) && !rest.starts_with(char::is_lowercase)).then(|| rest.trim())
 }
 
 /// The text of an item, without its bullet or number and its checkbox.
@@ -208,7 +207,10 @@ mod tests {
     fn a_line_names_one_branch() {
         for (body, expected) in [
             ("Branch: `release-1`\r\n", Some("release-1")),
-            ("Branch: the one of May", None),
+            ("**Branch**: a\n- __Branch:__ a", Some("a")),
+            ("Branch: the one of May", Some("the one of May")),
+            ("Branch: a\nBranch: b", Some("a and b")),
+            ("Branches: a\nBranch a\nBranch:", None),
             ("See branch: a", None),
         ] {
             assert_eq!(branch(&with_body(body)).as_deref(), expected, "{body}");
