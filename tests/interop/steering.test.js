@@ -115,6 +115,16 @@ describe("commands", { concurrency: true }, () => {
     await site.shows(issue, new RegExp(`\\[#${pull}\\].*closed without a merge`));
   });
 
+  test("a command or a branch in an HTML comment does nothing", async () => {
+    agent.hold("Hidden");
+    const issue = await site.assign("Hidden");
+    await agent.round("Hidden");
+    await site.say(issue, "ann", "Go on.\n\n<!-- To cancel, write\n/orc stop\n-->");
+    assert.match(await site.orders(issue, "status", /@ann .*Rounds/), /The agent is at work/);
+    await site.assign("Hidden branch", { body: "Text\n<!--\nBranch: gone\nBlocked by #999\n-->" });
+    await agent.round("Hidden branch");
+  });
+
   test("a command on an issue without the label gets a reply", async () => {
     await site.orders(await site.open("Idle"), "retry", /@ann No agent works on this issue. The label `agent`/);
   });

@@ -1,5 +1,7 @@
 //! The command and the hidden markers in the comments of a host.
 
+use std::ops::Range;
+
 use pulldown_cmark::{Event, Parser, Tag};
 
 /// Addresses the agent of a landing.
@@ -12,17 +14,35 @@ pub(super) fn is_written_by_orc(text: &str) -> bool {
     text.lines().any(|line| line.starts_with("<!-- orc"))
 }
 
-/// The lines outside Markdown's code blocks. A command in an example or in a pasted log is not the author's own.
+/// The lines outside code blocks and HTML comments. A command in an example, in a pasted log or in the hidden part of a
+/// template is not the author's own.
 pub(super) fn prose_lines(text: &str) -> Vec<&str> {
     let (mut lines, mut from) = (Vec::new(), 0);
     for (event, range) in Parser::new(text).into_offset_iter() {
-        if matches!(event, Event::Start(Tag::CodeBlock(_))) {
-            lines.extend(text[from..range.start].lines());
-            from = range.end;
+        let skipped = match event {
+            Event::Start(Tag::CodeBlock(_)) => Some(range),
+            Event::Start(Tag::HtmlBlock) | Event::InlineHtml(_) => enclosed_lines(text, range),
+            _ => None,
+        };
+        if let Some(skipped) = skipped.filter(|skipped| !skipped.is_empty()) {
+            lines.extend(text[from..skipped.start.max(from)].lines());
+            from = skipped.end.max(from);
         }
     }
     lines.extend(text[from..].lines());
     lines
+}
+
+/// The lines that begin inside a comment or a `<pre>` of this HTML. Whole lines are cut, so that no word moves to the
+/// beginning of one.
+fn enclosed_lines(text: &str, html: Range<usize>) -> Option<Range<usize>> {
+    let (offset, block) = (html.start, text[html].trim_end());
+    let pairs = [("<!--", "-->"), ("<pre>", "</pre>"), ("<pre ", "</pre>")];
+    let (start, closing) =
+        pairs.into_iter().filter_map(|(opening, closing)| Some((block.find(opening)?, closing))).min()?;
+    let end = block.rfind(closing).filter(|end| *end > start).unwrap_or(block.len());
+    let next_line = |at: usize| text[at..].find('\n').map_or(text.len(), |length| at + length + 1);
+    Some(next_line(offset + start)..next_line(offset + end))
 }
 
 /// Marks the text if it loses its end.
@@ -47,6 +67,19 @@ mod tests {
             ("    /a\n\t/b\n /c", "/c"),
         ] {
             assert_eq!(prose_lines(text).concat().trim(), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn an_html_comment_holds_no_command() {
+        for (text, expected) in [
+            ("<!--\r\n/a\r\n\r\n-->\r\n/b", "<!--|/b"),
+            ("a <!--\n/b\n--> /c\n/d", "a <!--|/d"),
+            ("a <!-- b --> /c\n<!-- d -->\n/e", "a <!-- b --> /c|<!-- d -->|/e"),
+            ("<pre>\n/a\n</pre>\n/b", "<pre>|/b"),
+            ("<!--\n/a\n", "<!--"),
+        ] {
+            assert_eq!(prose_lines(text).join("|"), expected, "{text}");
         }
     }
 }
