@@ -56,6 +56,23 @@ describe("plans", { concurrency: true }, () => {
     assert.deepEqual(shared.site.blockers(second), [first]);
   });
 
+  describe("changes after the proposal", { concurrency: true }, () => {
+    const shared = {};
+    before(async () => Object.assign(shared, await connect("github", "hub/changes")));
+    after(() => assert.deepEqual(shared.site.host.double.violations, []));
+
+    test("a stop from an outage of more than 48 hours counts, and an approval from then gets a reply", async () => {
+      const { site } = shared;
+      const [parent] = await propose(shared, "Weekend", planOf("Weekend", "a"));
+      for (const order of ["approve", "stop"]) {
+        site.host.repository.addComment(parent, `/orc ${order}`, "ann");
+        site.comments(parent).at(-1).at = new Date(Date.now() - 49 * 3_600_000).toISOString();
+      }
+      assert.match(await site.orders(parent, "status", /@ann .*Rounds/), /The work is stopped/);
+      await site.shows(parent, /Nothing has happened, because the comment is older than 48 hours/);
+    });
+  });
+
   describe("sub-issues on GitHub", { concurrency: false }, () => {
     const shared = {};
     before(async () => Object.assign(shared, await connect("github", "hub/links")));

@@ -19,6 +19,8 @@ use crate::repositories::{
     writers::Writers,
 };
 
+const TOO_OLD: &str = "the comment is older than 48 hours";
+
 #[derive(Default)]
 pub(super) struct Unheard {
     /// Those of writers, oldest first.
@@ -30,11 +32,13 @@ pub(super) struct Unheard {
 }
 
 impl Turn<'_> {
-    /// The comments with an order after the id `heard`. Stops at the first author beyond the limit of lookups.
+    /// The comments with an order after the id `heard`. Stops at the first author beyond the limit of lookups. With
+    /// `has_row`, the leader has read the thread before, so an old comment is one that it has missed during an outage.
     pub(super) async fn unheard(
         &self,
         thread: Thread,
         heard: Option<u64>,
+        has_row: bool,
     ) -> Result<Unheard, RepositoryError> {
         let mut unheard = Unheard::default();
         if !work::takes_commands(&self.repository.settings) {
@@ -45,22 +49,23 @@ impl Turn<'_> {
         // A flood of comments on one issue must not stop the work on the others. Its own step waits.
         let mut all = or_empty(work::orders::after(place, heard).await)?;
         let oldest = self.oldest_label_ms();
-        let is_recent = |comment: &Comment| comment.at.0 >= oldest;
+        let is_due = |comment: &Comment| has_row || comment.at.0 >= oldest;
         let mut writers = Writers::default();
-        let recent = all.iter().filter(|(comment, _)| is_recent(comment));
-        writers.look_up(place, recent.map(|(comment, _)| comment.author.as_str()).collect()).await?;
+        let due = all.iter().filter(|(comment, _)| is_due(comment));
+        writers.look_up(place, due.map(|(comment, _)| comment.author.as_str()).collect()).await?;
         let known_count = all
             .iter()
-            .take_while(|(comment, _)| !is_recent(comment) || writers.is_known(&comment.author))
+            .take_while(|(comment, _)| !is_due(comment) || writers.is_known(&comment.author))
             .count();
         all.truncate(known_count);
         unheard.until = all.last().map(|(comment, _)| comment.id);
-        all.retain(|(comment, _)| is_recent(comment) && writers.is_writer(&comment.author));
+        all.retain(|(comment, _)| is_due(comment) && writers.is_writer(&comment.author));
         let edited =
             if all.is_empty() { [].into() } else { self.hosts.edited_comments(&remote, thread).await? };
         for (comment, order) in all {
             let doubt = match edited.contains(&comment.id) {
                 true => Some("the comment is edited"),
+                false if comment.at.0 < oldest => Some(TOO_OLD),
                 false => self.service.precedes_restore(comment.at).then_some(RESTORED),
             };
             unheard.orders.push(Heard { thread, comment, order, doubt });
@@ -111,7 +116,7 @@ impl Turn<'_> {
         self.end_pulls(Vec::from_iter(found)).await?;
         let Some(item) = self.item_with_pull(number).await? else { return Ok(true) };
         let unheard =
-            self.unheard(Thread::PullRequest(number), item.ticket.heard.get(&number).copied()).await?;
+            self.unheard(Thread::PullRequest(number), item.ticket.heard.get(&number).copied(), true).await?;
         let own = match unheard.orders.is_empty() {
             true => None,
             false => or_empty(self.hosts.author(&self.remote).await)?,

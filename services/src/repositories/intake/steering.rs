@@ -119,11 +119,12 @@ impl Turn<'_> {
         let items = self.items_and_candidates(visit).await?;
         let cursors = || items.iter().filter_map(|item| item.ticket.heard.get(&0).copied());
         let (heard, newest) = (cursors().min(), cursors().max());
+        let has_row = items.iter().any(|item| item.version > 0);
         let mut unheard = match visit
             .issue
             .filter(|_| visit.depth != Depth::Blockers && !(items.is_empty() && visit.files.is_empty()))
         {
-            Some(issue) => self.unheard(Thread::Issue(issue.number), heard).await?,
+            Some(issue) => self.unheard(Thread::Issue(issue.number), heard, has_row).await?,
             None => Unheard::default(),
         };
         unheard.known_until = newest;
