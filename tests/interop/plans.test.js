@@ -71,6 +71,21 @@ describe("plans", { concurrency: true }, () => {
       assert.match(await site.orders(parent, "status", /@ann .*Rounds/), /The work is stopped/);
       await site.shows(parent, /Nothing has happened, because the comment is older than 48 hours/);
     });
+
+    test("a task that a new plan removes does not start while that plan waits for its approval", async () => {
+      const { site, agent } = shared;
+      const [parent, first, second] = await propose(shared, "Less", planOf("Less", "a", "b<a"), planOf("Less", "a"));
+      await site.orders(parent, "approve", /is approved/);
+      await site.reaches(second, "blocked");
+      await site.orders(parent, "Drop b", /@ann The agent gets this/);
+      await site.shows(parent, new RegExp(`Removed: #${second}`));
+      await site.lands(first);
+      await until("its blocker is no cause any more", async () => (await site.row(second)).phase !== "blocked");
+      assert.equal((await site.row(second)).phase, "stuck");
+      await site.orders(parent, "approve", /is approved/);
+      await site.shows(parent, new RegExp(`All tasks have landed, except .*: #${second}\\.`));
+      assert.deepEqual(agent.rounds("Less b"), []);
+    });
   });
 
   describe("sub-issues on GitHub", { concurrency: false }, () => {

@@ -1,4 +1,5 @@
-//! Gives the tracker the tasks of a new round. A task loses its approval before its text or its links change.
+//! Gives the tracker the tasks of a new round. A task loses its approval before its text or its links change, and when
+//! the round removes it.
 
 use std::time::Duration;
 
@@ -56,9 +57,12 @@ impl Planning<'_> {
         }
         let rows = self.rows().await?;
         for (known, row) in self.plan.tasks.iter_mut().zip(rows) {
-            if tasks.iter().all(|task| *task.id != *known.id) && row.is_some_and(|(item, _)| !is_fixed(&item))
-            {
-                known.change = Some(TaskChange::Removed);
+            let is_removed = tasks.iter().all(|task| *task.id != *known.id);
+            let Some((item, _)) = row.filter(|(item, _)| is_removed && !is_fixed(item)) else { continue };
+            known.change = Some(TaskChange::Removed);
+            if let Some(mut link) = item.link {
+                link.approved = None;
+                self.action.report(item.key, WorkChange::Link(link)).await?;
             }
         }
         let comment = self.announce(&kept).await?;
