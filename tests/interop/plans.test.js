@@ -86,6 +86,15 @@ describe("plans", { concurrency: true }, () => {
       await site.shows(parent, new RegExp(`All tasks have landed, except .*: #${second}\\.`));
       assert.deepEqual(agent.rounds("Less b"), []);
     });
+
+    test("a task that a person's merge has closed counts as landed", async () => {
+      const { site } = shared;
+      const [parent, task] = await propose(shared, "Manual", planOf("Manual", "a"));
+      site.host.push({ manual: "" }, "manual");
+      site.host.repository.merge(site.host.repository.addPull("manual", `Closes #${task}`));
+      assert.match(await site.shows(parent, /All tasks/), /All tasks have landed\./);
+      await until("the requirement is closed", () => !site.all().find(({ number }) => number === parent).isOpen);
+    });
   });
 
   describe("sub-issues on GitHub", { concurrency: false }, () => {

@@ -38,6 +38,7 @@ use super::{Action, Failed, land::unreadable};
 use crate::repositories::{
     comment_text::{COMMAND, cut},
     intake::failures,
+    restore::or_empty,
     work::{
         issue_facts, plan_text,
         standing::{self, Standing},
@@ -243,15 +244,21 @@ impl Planning<'_> {
         let action = self.action;
         action.check_ticket(Some(&self.item), None).await?;
         let tip = self.tip().await?;
-        let (landed, dropped): (Vec<&WorkItem>, Vec<&WorkItem>) = rows
+        let (landed, closed): (Vec<&WorkItem>, Vec<&WorkItem>) = rows
             .iter()
             .flatten()
             .map(|(item, _)| item)
             .partition(|item| item.outcome() == Some(WorkOutcome::Landed));
-        for id in Vec::from_iter(dropped.iter().filter_map(|item| item.key.issue())) {
-            if action.hosts.issue(&action.remote, id.number).await?.is_some_and(|issue| issue.open) {
+        let mut dropped = Vec::new();
+        for &item in &closed {
+            let Some(id) = item.key.issue() else { continue };
+            let issue = action.hosts.issue(&action.remote, id.number).await?;
+            if issue.as_ref().is_some_and(|issue| issue.open) {
                 action.deliver_issue(id.number).await?;
                 return Err(action.paused(&format!("{id} is open again")));
+            }
+            if issue.is_none() || !self.is_resolved_by_person(id.number, &tip).await? {
+                dropped.push(item);
             }
         }
         let merges: Vec<(&WorkItem, &Text)> =
@@ -266,12 +273,25 @@ impl Planning<'_> {
                 return Err(action.paused(&text));
             }
         }
-        self.announce_end(landed.len(), &dropped).await?;
+        let landed_count = landed.len() + closed.len() - dropped.len();
+        self.announce_end(landed_count, &dropped).await?;
         (self.plan.done_at, self.plan.requirement) =
-            ((!landed.is_empty()).then(|| tip.into()), Text::default());
+            ((landed_count > 0).then(|| tip.into()), Text::default());
         self.save().await?;
         self.record(None).await?;
         Ok(json!({"done": true, "feedback": "", "onto": null, "tasks": self.numbers()}))
+    }
+
+    /// Whether the target has the merge that has closed the task.
+    async fn is_resolved_by_person(&self, number: u64, tip: &str) -> Result<bool, Failed> {
+        let (hosts, remote) = (self.action.hosts, &self.action.remote);
+        let commits = or_empty(hosts.closing_commits(remote, number).await)?;
+        for commit in &commits {
+            if !or_empty(hosts.contains(remote, tip, commit).await)? {
+                return Ok(false);
+            }
+        }
+        Ok(!commits.is_empty())
     }
 
     async fn tip(&self) -> Result<String, Failed> {
