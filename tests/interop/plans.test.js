@@ -95,6 +95,17 @@ describe("plans", { concurrency: true }, () => {
       assert.match(await site.shows(parent, /All tasks/), /All tasks have landed\./);
       await until("the requirement is closed", () => !site.all().find(({ number }) => number === parent).isOpen);
     });
+
+    test("a task that a person has linked to a dropped one waits for the blockers of that one", async () => {
+      const { site } = shared;
+      const [parent, first, second, third] = await propose(shared, "Chain", planOf("Chain", "a", "b<a", "c"));
+      site.block(third, second);
+      site.close(second);
+      await site.reaches(second, "dropped");
+      await site.orders(parent, "approve", /is approved/);
+      assert.deepEqual(site.blockers(third), [second, first]);
+      await site.reaches(third, "blocked");
+    });
   });
 
   describe("sub-issues on GitHub", { concurrency: false }, () => {

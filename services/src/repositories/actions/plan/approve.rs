@@ -1,12 +1,15 @@
 //! Handles a writer's `/orc approve`. It covers a task only if the issue has had its present text since before the command.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use orc_domain::{PlanApproval, PlanLink, TaskChange, Text, WorkChange, WorkItem, WorkOutcome};
 use orc_internal::git_host::{Issue, Stage, Thread};
 
 use super::{super::Failed, Planning, is_fixed};
 use crate::repositories::{audit_decision, comment_text::COMMAND, work::issue_facts};
+
+/// The blockers of each dropped task.
+type Dropped = BTreeMap<u64, Vec<u64>>;
 
 /// An unlanded task, as the tracker shows it now.
 struct Read {
@@ -48,7 +51,7 @@ impl Planning<'_> {
         audited.map_err(|error| action.paused(&format!("the audit log is unavailable: {error}")))?;
         // The writes below date other issues, so all reads come first.
         let mut all = self.read_tasks().await?;
-        let mut dropped = BTreeSet::new();
+        let mut dropped = Dropped::new();
         for Read { place, item, issue } in &all {
             let number = self.plan.tasks[*place].number.unwrap_or_default();
             match issue {
@@ -66,10 +69,11 @@ impl Planning<'_> {
                 _ => {}
             }
             action.deliver_issue(number).await?;
-            dropped.insert(number);
+            let planned = self.plan.tasks[*place].after.iter().copied();
+            dropped.insert(number, planned.chain(known_blockers(item)).collect());
         }
         all.retain(|read| {
-            self.plan.tasks[read.place].number.is_some_and(|number| !dropped.contains(&number))
+            self.plan.tasks[read.place].number.is_some_and(|number| !dropped.contains_key(&number))
         });
         // With a limit of the file, the first label takes a free place.
         all.sort_by_key(|read| std::cmp::Reverse(read.item.ticket.priority.unwrap_or_default()));
@@ -126,7 +130,7 @@ impl Planning<'_> {
         item: &WorkItem,
         issue: &Issue,
         approval: &PlanApproval,
-        dropped: &BTreeSet<u64>,
+        dropped: &Dropped,
     ) -> Result<bool, Failed> {
         let (action, task, mut digest) =
             (self.action, self.plan.tasks[place].clone(), issue_facts::digest(issue));
@@ -140,7 +144,7 @@ impl Planning<'_> {
         {
             return Ok(false);
         }
-        let after = self.with_inherited(&task.after, dropped);
+        let after = self.with_inherited(issue.number, item, &task.after, dropped).await?;
         if after != task.after {
             let (before, edited) = self.edit(issue.number, None, &task.after, &after).await?;
             if before != digest {
@@ -149,7 +153,7 @@ impl Planning<'_> {
             digest = edited;
         }
         let waived: BTreeSet<Text> =
-            dropped.iter().map(|number| action.settings.issue(*number).to_string().into()).collect();
+            dropped.keys().map(|number| action.settings.issue(*number).to_string().into()).collect();
         let link = PlanLink {
             approved: if item.live_run().is_some() { old.approved.clone() } else { Some(digest) },
             approval: if task.change.is_some() { Some(approval.clone()) } else { old.approval.clone() },
@@ -167,22 +171,34 @@ impl Planning<'_> {
         Ok(true)
     }
 
-    /// A task that came after a dropped one still comes after the blockers of that one.
-    fn with_inherited(&self, after: &[u64], dropped: &BTreeSet<u64>) -> Vec<u64> {
+    /// A task that came after a dropped one still comes after the blockers of that one, also if a person has linked them.
+    async fn with_inherited(
+        &self,
+        number: u64,
+        item: &WorkItem,
+        after: &[u64],
+        dropped: &Dropped,
+    ) -> Result<Vec<u64>, Failed> {
         let mut all = after.to_vec();
-        for place in 0..self.plan.tasks.len() {
-            let Some(number) = all.get(place).filter(|number| dropped.contains(number)).copied() else {
-                continue;
-            };
-            let task = self.plan.tasks.iter().find(|task| task.number == Some(number));
-            let new: Vec<u64> = task
-                .iter()
-                .flat_map(|task| &task.after)
-                .filter(|blocker| !all.contains(blocker))
-                .copied()
-                .collect();
-            all.extend(new);
+        if dropped.is_empty() {
+            return Ok(all);
         }
-        all
+        let links = self.action.hosts.blockers(&self.action.remote, number).await?;
+        let mut unvisited = after.to_vec();
+        unvisited.extend(links.iter().filter_map(|link| link.number).chain(known_blockers(item)));
+        while let Some(next) = unvisited.pop() {
+            for blocker in dropped.get(&next).into_iter().flatten().copied() {
+                if blocker != number && !all.contains(&blocker) {
+                    all.push(blocker);
+                    unvisited.push(blocker);
+                }
+            }
+        }
+        Ok(all)
     }
+}
+
+/// The row also has the blockers of the body, and those whose link has ended with them.
+fn known_blockers(item: &WorkItem) -> impl Iterator<Item = u64> {
+    item.ticket.blockers.iter().filter_map(|blocker| blocker.number)
 }
