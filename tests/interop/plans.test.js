@@ -106,6 +106,13 @@ describe("plans", { concurrency: true }, () => {
       assert.deepEqual(site.blockers(third), [second, first]);
       await site.reaches(third, "blocked");
     });
+
+    test("a planner gets the order of its tasks, and their texts as it has written them", async () => {
+      const { site, agent } = shared;
+      const [parent] = await propose(shared, "Again", planOf("Again", "a", "b<a"), planOf("Again", "a", "b<a"));
+      await site.say(parent, "ann", "/orc Think again");
+      assert.match((await agent.round("Again", 2)).prompt, /- id `b`, after \["a"\], .*: Again b\nWrite b\./);
+    });
   });
 
   describe("sub-issues on GitHub", { concurrency: false }, () => {

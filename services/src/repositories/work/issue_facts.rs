@@ -11,6 +11,7 @@ use crate::repositories::comment_text::prose_lines;
 const NAME_CHARS_MAX: usize = 100;
 const TASK_MARKER_START: &str = "<!-- orc:task ";
 pub(in crate::repositories) const BLOCKED_BY: &str = "Blocked by";
+pub(in crate::repositories) const PART_OF: &str = "Part of";
 
 /// Covers all that decides what an agent gets, and where its change goes.
 pub(in crate::repositories) fn digest(issue: &Issue) -> Text {

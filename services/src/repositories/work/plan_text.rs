@@ -4,7 +4,7 @@ use orc_domain::{IssueId, Plan, State, Vouch, WorkItem, WorkKey};
 use orc_internal::git_host::{GitHosts, Remote};
 
 use super::{
-    issue_facts,
+    issue_facts::{self, BLOCKED_BY, PART_OF},
     standing::{Standing, Standings},
 };
 use crate::{
@@ -53,7 +53,10 @@ pub(in crate::repositories) async fn describe(
     );
     for (task, (item, standing)) in plan.tasks.iter().zip(rows).filter_map(|(task, row)| Some((task, row?))) {
         let Some(id) = item.key.issue() else { continue };
-        text.push_str(&format!("\n\n- id `{}`, issue {id}, {}", task.id, standing.phase));
+        let earlier =
+            plan.tasks.iter().filter(|other| other.number.is_some_and(|number| task.after.contains(&number)));
+        let after: Vec<&str> = earlier.map(|other| &*other.id).collect();
+        text.push_str(&format!("\n\n- id `{}`, after {after:?}, issue {id}, {}", task.id, standing.phase));
         let Some(issue) = hosts.issue(remote, id.number).await? else { continue };
         // In Linear, a guest can edit a task.
         let digest = issue_facts::digest(&issue);
@@ -63,9 +66,23 @@ pub(in crate::repositories) async fn describe(
         }
         text.push_str(&format!(": {}", issue.title));
         if issue.open {
-            let body = issue.body.split("\n<!-- orc").next().unwrap_or_default();
+            let body = planners_text(&issue.body, parent, &task.after);
             text.push_str(&format!("\n{}", cut(body.trim(), TEXTS_BYTES_MAX / plan.tasks.len())));
         }
     }
     Ok(text)
+}
+
+/// Leaves out the lines that `orc` has added. A planner that repeated them would change the task.
+fn planners_text(body: &str, parent: &WorkKey, after: &[u64]) -> String {
+    let mut own = Vec::new();
+    if let Some(id) = parent.issue() {
+        own.push(format!("{PART_OF} {id}"));
+        for number in after {
+            own.push(format!("{BLOCKED_BY} {}", IssueId { team: id.team.clone(), number: *number }));
+        }
+    }
+    let is_own = |line: &str| line.starts_with("Branch: `") || own.iter().any(|own| own == line.trim_end());
+    let lines = body.split("\n<!-- orc").next().unwrap_or_default().lines();
+    lines.skip_while(|line| line.trim().is_empty() || is_own(line)).collect::<Vec<&str>>().join("\n")
 }

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::repositories::{
     RESTORE_KEY,
-    work::issue_facts::{self, BLOCKED_BY},
+    work::issue_facts::{self, BLOCKED_BY, PART_OF},
 };
 
 /// For this long after the time limit of a request, a tracker may still execute it.
@@ -267,7 +267,7 @@ impl Planning<'_> {
         let branch = action.target().ok().filter(|target| *target != action.default_branch);
         let mut parts: Vec<String> = unlinked.iter().map(|blocker| self.line_of(*blocker)).collect();
         parts.extend(branch.map(|name| format!("Branch: `{name}`")));
-        parts.push(format!("Part of {}", action.settings.issue(self.number)));
+        parts.push(format!("{PART_OF} {}", action.settings.issue(self.number)));
         parts.push(inert(&task.body).replace("<!--", "&lt;!--"));
         parts.push(issue_facts::task_marker(self.number, &task.id));
         parts.join("\n\n")
