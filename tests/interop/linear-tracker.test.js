@@ -69,6 +69,19 @@ describe("Linear as a tracker", { concurrency: true }, () => {
       for (const { response } of linear.deliveries) assert.ok((await response).status < 300, JSON.stringify(await response));
     });
 
+    test("a label that returns within minutes is no dead end", async () => {
+      const { site, agent } = shared;
+      agent.hold("Relabel");
+      const ticket = await site.assign("Relabel");
+      await agent.round("Relabel");
+      site.update(ticket, { removedLabelIds: site.find(ticket).labelIds });
+      const { reason } = await site.reaches(ticket, "stopped");
+      site.label(ticket);
+      await site.orders(ticket, "retry", /@ann The work goes on/);
+      await agent.round("Relabel", 2);
+      assert.match(reason, /comment `\/orc retry` if that starts nothing/);
+    });
+
     test("the labels and commands of a guest and of an app start nothing", async () => {
       const { site, agent, linear } = shared;
       for (const [author, sender] of [["guest", "guest"], ["dev", "guest"], ["dev", "app"]]) {

@@ -118,6 +118,9 @@ impl<'a> Standings<'a> {
             (_, Some(cause)) => {
                 let way = if ticket.label.is_some() || item.key.issue().is_none() {
                     again
+                } else if item.key.issue().is_some_and(|id| id.team.is_some()) {
+                    // Linear's history lacks a label that returns within minutes.
+                    format!("Add its label, and comment `{COMMAND} retry` if that starts nothing")
                 } else {
                     "Its label starts it".to_owned()
                 };
