@@ -107,6 +107,24 @@ describe("plans", { concurrency: true }, () => {
       await site.reaches(third, "blocked");
     });
 
+    test("a new blocker of the requirement holds its tasks", async () => {
+      const { site, agent } = shared;
+      const [parent, first, second] = await propose(shared, "Held", planOf("Held", "a", "b<a"));
+      await site.orders(parent, "approve", /is approved/);
+      await site.reaches(first, "review");
+      const blocker = site.open("Decide first");
+      site.block(parent, blocker);
+      await site.orders(parent, "status", /@ann .*Rounds/);
+      await site.shows(second, /its plan is stopped, closed or blocked/);
+      await until("the first task waits too", async () => /is blocked: the issue waits for/.test((await site.row(first)).reason));
+      assert.deepEqual(agent.rounds("Held b"), []);
+      site.close(blocker);
+      await site.orders(parent, "start", /@ann/);
+      await site.lands(first);
+      await site.lands(second);
+      await site.shows(parent, /All tasks have landed\./);
+    });
+
     test("a planner gets the order of its tasks, and their texts as it has written them", async () => {
       const { site, agent } = shared;
       const [parent] = await propose(shared, "Again", planOf("Again", "a", "b<a"), planOf("Again", "a", "b<a"));

@@ -16,6 +16,7 @@ use crate::repositories::{
     work::{
         self, issue_facts,
         orders::Order,
+        standing,
         steering::{Heard, Steering, Surroundings},
     },
 };
@@ -201,8 +202,9 @@ impl Turn<'_> {
             }
         }
         steering.ticket.heard.extend(cursor.max(unheard.until).map(|id| (0, id)));
-        let is_plan_stopped = self.is_plan_stopped(item).await?;
-        steering.follow_up(is_plan_stopped);
+        let parent = work::parent_of(&self.service.cluster, item).await?;
+        steering.follow_up(parent.as_ref().is_some_and(is_stopped));
+        let is_plan_stopped = parent.as_ref().is_some_and(holds_tasks);
         let mut around = Surroundings { is_plan_stopped, ..Surroundings::default() };
         let is_wanted = steering.ticket.request.is_some()
             || item.live_run().is_some()
@@ -302,13 +304,6 @@ impl Turn<'_> {
     /// In Linear, a guest can edit the issue of a member.
     pub(super) async fn may_have_strangers_text(&self, issue: &Issue) -> Result<bool, RepositoryError> {
         Ok(self.remote.linear.is_some() || !self.hosts.may_write(&self.remote, &issue.author).await?)
-    }
-
-    async fn is_plan_stopped(&self, item: &WorkItem) -> Result<bool, ReadError> {
-        let Some(link) = &item.link else { return Ok(false) };
-        Ok(work::item(&self.service.cluster, link.parent.clone())
-            .await?
-            .is_some_and(|parent| is_stopped(&parent)))
     }
 
     /// Returns false if the row has changed meanwhile.
@@ -429,7 +424,15 @@ fn is_stopped(parent: &WorkItem) -> bool {
         && (parent.ticket.stop.is_some() || parent.ticket.is_closed || is_cancelled)
 }
 
+/// A blocker of the requirement keeps further tasks from starting. Unlike a stop, it cancels none.
+fn holds_tasks(parent: &WorkItem) -> bool {
+    is_stopped(parent) || standing::obstacle_of_plan(parent).is_some()
+}
+
 fn obeys_parent_late(task: &WorkItem, parent: &WorkItem) -> bool {
     let is_held = task.ticket.hold == Some(orc_domain::WorkHold::PlanStopped);
-    (task.ticket.request.is_some() || task.live_run().is_some()) && is_held != is_stopped(parent)
+    match task.ticket.request {
+        Some(_) => is_held != holds_tasks(parent),
+        None => task.live_run().is_some() && is_held != is_stopped(parent),
+    }
 }

@@ -8,6 +8,8 @@ use sha2::{Digest, Sha256};
 
 use crate::repositories::comment_text::prose_lines;
 
+/// The trackers' clients cut a body at the last character within this size.
+const BODY_BYTES_MAX: usize = 64 << 10;
 const NAME_CHARS_MAX: usize = 100;
 const TASK_MARKER_START: &str = "<!-- orc:task ";
 pub(in crate::repositories) const BLOCKED_BY: &str = "Blocked by";
@@ -93,6 +95,9 @@ pub(in crate::repositories) fn named_blockers(issue: &Issue, prefix: &str) -> Na
         };
         named.add(text.trim(), prefix, &issue.url);
         context = next;
+    }
+    if issue.body.len() + size_of::<char>() > BODY_BYTES_MAX {
+        named.others.insert("that the body may name beyond its first 64 KiB".to_owned());
     }
     named
 }
@@ -196,6 +201,7 @@ mod tests {
             ("- [x] Blocked by #3\n1. Blocked-by: #4\n⛔ __Blocked by__ #5", "#", "3 4 5"),
             ("~~Blocked by #3~~\n<!-- Blocked by #4 -->\nBlocked bytes", "#", ""),
             ("Blöcked é", "#", ""),
+            (&"log\n".repeat(1 << 14), "#", "that the body may name beyond its first 64 KiB"),
         ] {
             let issue = Issue { url: "https://host.test/a/b/issues/9".to_owned(), ..with_body(body) };
             let NamedBlockers { numbers, others } = named_blockers(&issue, prefix);

@@ -39,6 +39,12 @@ pub(super) async fn item(cluster: &Cluster, key: WorkKey) -> Result<Option<WorkI
     cluster.inspect(move |state: &State| state.work_item(&key).cloned()).await
 }
 
+/// The row of the requirement whose plan has this task.
+pub(super) async fn parent_of(cluster: &Cluster, task: &WorkItem) -> Result<Option<WorkItem>, ReadError> {
+    let Some(link) = &task.link else { return Ok(None) };
+    item(cluster, link.parent.clone()).await
+}
+
 pub(super) async fn items_of_issue(
     cluster: &Cluster,
     repo: Text,

@@ -170,7 +170,7 @@ pub(in crate::repositories) fn of_request(item: &WorkItem, ticket: &Ticket) -> S
             )
         }
         Some(WorkHold::PlanStopped) => {
-            ("blocked", "The task waits, because its plan is stopped or closed.".to_owned())
+            ("blocked", "The task waits, because its plan is stopped, closed or blocked.".to_owned())
         }
         Some(WorkHold::Cycle(path)) => (
             "stuck",
@@ -210,6 +210,12 @@ pub(in crate::repositories) fn obstacle(item: &WorkItem, ticket: &Ticket) -> Opt
         ),
         None => (WaitsOn::Machines, format!("the issue waits for {}", names(false)?)),
     })
+}
+
+/// Like [`obstacle`], for the tasks of this requirement. Only a plan at work keeps its blockers up to date.
+pub(in crate::repositories) fn obstacle_of_plan(parent: &WorkItem) -> Option<(WaitsOn, String)> {
+    let (on, cause) = obstacle(parent, &parent.ticket).filter(|_| parent.live_run().is_some())?;
+    Some((on, format!("its requirement {} is blocked: {cause}", parent.key.issue()?)))
 }
 
 /// The account that has last asked for the work, and so is the first to ask about it.

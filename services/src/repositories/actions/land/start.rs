@@ -17,7 +17,11 @@ use super::{
     notes::Note,
     unreadable,
 };
-use crate::repositories::{comment_text::cut, is_of_agent, reference, work::standing};
+use crate::repositories::{
+    comment_text::cut,
+    is_of_agent, reference,
+    work::{self, standing},
+};
 
 const ANSWER_BYTES_MAX: usize = 40_000;
 const TITLE_DEFAULT: &str = "Apply an agent's change";
@@ -40,6 +44,10 @@ impl Action<'_> {
         let (branch, target) =
             (self.branch(arguments.branch.clone()).await?, &self.target_of_change().await?);
         let item = self.work_item().await?;
+        let parent = match &item {
+            Some(item) => work::parent_of(self.cluster, item).await.map_err(super::unreadable)?,
+            None => None,
+        };
         let round = self.fingerprint(&json!([self.roles, change.base, change.tree]).to_string());
         let index_of = |role: &Role| if let Role::Round { index, .. } = role { *index } else { 0 };
         let request = Request::Round(Round {
@@ -55,7 +63,10 @@ impl Action<'_> {
                 Some(item) if self.remote.linear.is_some() => !item.ticket.is_closed,
                 _ => self.closed_issue().await?.is_none(),
             },
-            obstacle: item.as_ref().and_then(|item| standing::obstacle(item, &item.ticket)),
+            obstacle: item
+                .as_ref()
+                .and_then(|item| standing::obstacle(item, &item.ticket))
+                .or_else(|| standing::obstacle_of_plan(parent.as_ref()?)),
             first_seconds: self.runs.last().map_or(0, |top| top.age().at.0 / 1000),
             seconds: self.task.created_at.0 / 1000,
         });

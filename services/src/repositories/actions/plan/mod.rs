@@ -226,12 +226,7 @@ impl Planning<'_> {
     }
 
     async fn give_back(&mut self, feedback: String, cause: RoundCause) -> Result<Value, Failed> {
-        self.action.check_ticket(Some(&self.item), None).await?;
-        if let Some((on, cause)) = standing::obstacle(&self.item, &self.item.ticket) {
-            self.record(Some(WorkWait { on, text: format!("The planner waits, because {cause}.").into() }))
-                .await?;
-            return Err(self.action.paused(&cause));
-        }
+        self.await_blockers().await?;
         let tip = self.tip().await?;
         self.save().await?;
         self.round.next = Some(cause);
@@ -239,10 +234,19 @@ impl Planning<'_> {
         Ok(json!({"done": false, "feedback": feedback, "onto": [tip], "tasks": self.numbers()}))
     }
 
+    /// Pauses the step if the requirement has a blocker, or has just changed.
+    async fn await_blockers(&mut self) -> Result<(), Failed> {
+        self.action.check_ticket(Some(&self.item), None).await?;
+        let Some((on, cause)) = standing::obstacle(&self.item, &self.item.ticket) else { return Ok(()) };
+        self.record(Some(WorkWait { on, text: format!("The planner waits, because {cause}.").into() }))
+            .await?;
+        Err(self.action.paused(&cause))
+    }
+
     /// The plan counts as done only if the target has every merge of its tasks.
     async fn finish(&mut self, rows: &Rows) -> Result<Value, Failed> {
         let action = self.action;
-        action.check_ticket(Some(&self.item), None).await?;
+        self.await_blockers().await?;
         let tip = self.tip().await?;
         let (landed, closed): (Vec<&WorkItem>, Vec<&WorkItem>) = rows
             .iter()
