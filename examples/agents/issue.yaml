@@ -1,5 +1,5 @@
 name: Resolve an issue
-strict: true
+strict: "0.4"
 triggers: { issue: { label: agent } }
 budget: { run: 5, onExceeded: ask }
 sandbox: { hosts: [registry.npmjs.org] }

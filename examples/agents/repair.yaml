@@ -1,5 +1,5 @@
 name: Repair the build
-strict: true
+strict: "0.4"
 triggers: { failure: { file: .orc/ci.yaml } }
 budget: { run: 2, workflow: 10, per: 1d }
 sandbox: { hosts: [registry.npmjs.org] }

@@ -31,7 +31,7 @@ FILES = {
     OLD_TEMPLATE: "Thank you for your order.\n",
     # `orc init` would install pytest, and the demo downloads no packages.
     ".orc/ci.yaml": f"""name: CI
-strict: true
+strict: "0.4"
 triggers: {{ push: {{}}, pullRequest: {{}} }}
 steps:
   - id: test

@@ -1,5 +1,5 @@
 name: Plan a requirement
-strict: true
+strict: "0.4"
 triggers: { issue: { label: plan } }
 budget: { run: 50, onExceeded: ask }
 sandbox: true

@@ -10,7 +10,7 @@ const NAMED_MAX: usize = 20;
 /// `sandbox` is a whole line.
 pub(super) fn file(survey: &Survey, tools: &Choice, sandbox: Option<&str>) -> String {
     let mut lines: Vec<String> =
-        ["name: CI", "strict: true", "triggers: { push: {}, pullRequest: {} }"].map(str::to_owned).into();
+        ["name: CI", "strict: \"0.4\"", "triggers: { push: {}, pullRequest: {} }"].map(str::to_owned).into();
     lines.extend(sandbox.map(str::to_owned));
     if survey.recipes.iter().any(|recipe| recipe.needs_tags) {
         lines.push("checkout: { depth: 0 } # The version of the package comes from the tags.".to_owned());

@@ -35,13 +35,13 @@ fn check(files: &[(&str, &str)], parts: &[&str]) {
 
 #[test]
 fn a_first_file_has_no_sandbox() {
-    let file = "name: CI\nstrict: true\ntriggers: { push: {}, pullRequest: {} }\nsteps:\n  - id: test\n";
+    let file = "name: CI\nstrict: \"0.4\"\ntriggers: { push: {}, pullRequest: {} }\nsteps:\n  - id: test\n";
     check(&[("go.mod", "")], &[file]);
 }
 
 #[test]
 fn the_lock_file_chooses_the_package_manager() {
-    check(&[PACKAGE], &["strict: true", "run: npm install\n", "run: npm test\n"]);
+    check(&[PACKAGE], &["strict: \"0.4\"", "run: npm install\n", "run: npm test\n"]);
     check(&[PACKAGE, ("package-lock.json", "{}")], &["run: npm ci\n"]);
     check(&[PACKAGE, ("pnpm-lock.yaml", "lockfileVersion: '6.0'")], &["pnpm@8 install --frozen-lockfile"]);
     check(&[PACKAGE, ("yarn.lock", "# yarn lockfile v1")], &["yarn@1 install --frozen-lockfile"]);
