@@ -60,6 +60,7 @@ struct Claim {
     root: Root,
     space: space::Space,
     copies: Copies,
+    attempts: attempts::Records,
     _lock: File,
 }
 
@@ -165,8 +166,8 @@ impl Workspaces {
         spawn_blocking(measure).await.unwrap_or(true)
     }
 
-    pub(crate) fn record_attempt(&self, ctx: &TaskCtx) -> attempts::Record {
-        attempts::Record::new(&self.0.root.path, ctx)
+    pub(crate) fn record_attempt(&self, ctx: &TaskCtx) {
+        self.0.attempts.add(ctx);
     }
 
     pub(crate) fn disk_id(&self) -> &str {
@@ -295,8 +296,8 @@ impl Claim {
         })?;
         let lock = File::open(&root.path)?;
         lock.try_lock()?;
-        attempts::end_left(&root.path);
         Ok(Self {
+            attempts: attempts::Records::take_over(&root.path),
             copies: Copies::in_base(&base),
             base,
             space: space::Space::new(&root.path),

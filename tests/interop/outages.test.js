@@ -3,11 +3,11 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
+import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { eventually, startCluster } from "./cluster.js";
-import { descendants } from "./servers.js";
+import { HOST, descendants, startRelay } from "./servers.js";
 
 const settings = { "cluster.components.disconnectGrace": "2s" };
 
@@ -15,15 +15,34 @@ const settings = { "cluster.components.disconnectGrace": "2s" };
 async function startSite(t) {
   const cluster = await startCluster(t, { settings });
   const target = join(cluster.folder, "target");
-  return {
+  const relay = await startRelay(t, cluster.nodes[0].port, 0);
+  t.after(() => relay.cut());
+  const startWorker = (flags, env) => cluster.start(t, ["worker", "--allow=run", ...flags], env);
+  const site = {
     cluster,
+    relay,
     lines: () => (existsSync(target) ? readFileSync(target, "utf8").trim().split("\n") : []),
-    startWorker: (...flags) => cluster.start(t, ["worker", "--allow=run", ...flags]),
+    startWorker: (...flags) => startWorker(flags),
+    /** The worker reaches the cluster through `relay`. */
+    startDeployer(disk, ...flags) {
+      const env = { ORC_ADDR: `http://${HOST}:${relay.port}` };
+      return startWorker(["--name=deployer", `--workspaces=${join(cluster.folder, disk)}`, ...flags], env);
+    },
+    /** Returns the id of a deployment that has begun. It goes on until `openGate` is called. */
+    async beginDeployment() {
+      const gate = "timeout 90 sh -c 'until [ -e $TARGET.open ]; do sleep 0.1; done'";
+      const run = `echo begin >>$TARGET; ${gate} && echo end >>$TARGET`;
+      const runId = await site.start({ concurrency: { group: "live" }, steps: [{ run, effects: true }] });
+      await eventually("the script has begun", () => site.lines().length > 0);
+      return runId;
+    },
+    openGate: () => writeFileSync(`${target}.open`, ""),
     async start(fields) {
       const definition = { name: "Deploy", env: { TARGET: target }, ...fields };
       return (await cluster.call("POST", "/runs", { definition })).runId;
     },
   };
+  return site;
 }
 
 test("a script that ends during an outage keeps its artifact, and the run keeps its time", async (t) => {
@@ -71,4 +90,37 @@ test("only a worker on the same disk ends the wait for a deployment, and it firs
   startWorker("--name=deployer", disk);
   assert.equal((await cluster.ended(first)).error.code, "OUTCOME_UNKNOWN");
   assert.equal((await cluster.ended(second)).status, "completed");
+});
+
+describe("a restart on the same disk frees the group of a deployment without a workspace", { concurrency: 3 }, () => {
+  const endings = {
+    "after the drain timeout": (site, worker) => worker.kill("SIGTERM"),
+    async "after the result could not be reported"(site, worker) {
+      const mend = site.relay.cut();
+      site.openGate();
+      await eventually("the script has ended", () => site.lines().includes("end"));
+      await sleep(1000); // the handler returns
+      await worker.kill();
+      mend();
+    },
+    async "after a restart that could not connect"(site, worker) {
+      await worker.kill();
+      const mend = site.relay.cut();
+      const second = site.startDeployer("disk");
+      await eventually("it has started", () => second.output.includes("offers"));
+      await second.kill();
+      mend();
+    },
+  };
+  for (const [name, end] of Object.entries(endings)) {
+    test(name, async (t) => {
+      const site = await startSite(t);
+      const worker = site.startDeployer("disk", "--drain-timeout=1s");
+      const runId = await site.beginDeployment();
+      await end(site, worker);
+      site.startDeployer("disk");
+      const failure = async () => (await site.cluster.call("GET", `/runs/${runId}`)).error;
+      assert.equal((await eventually("the run ends", failure, 30_000)).code, "OUTCOME_UNKNOWN");
+    });
+  }
 });

@@ -14,6 +14,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, watch};
 
+use super::acknowledgement::Acknowledgement;
 use super::deadline::Deadline;
 use super::logs::Logs;
 use super::time::ClusterTime;
@@ -153,6 +154,7 @@ pub struct TaskCtx {
     grace: Option<Grace>,
     journal_length: u32,
     report: Arc<Mutex<Report>>,
+    acknowledgement: Acknowledgement,
 }
 
 /// The values that a handler reports in addition to its result.
@@ -197,6 +199,7 @@ impl TaskCtx {
                 grace: None,
                 journal_length: 0,
                 report,
+                acknowledgement: Acknowledgement::default(),
             },
             StopHandle(Arc::new(sender)),
         )
@@ -319,6 +322,16 @@ impl TaskCtx {
     /// is unfit. The attempt then does not count towards the task's `retry.limit`.
     pub fn end_without_verdict(&self, ending: Ending) {
         self.report.lock().ending = ending;
+    }
+
+    /// Calls `callback` once the cluster no longer waits for this attempt, usually because it has the result. If the
+    /// worker ends first, the callback is never called. It runs in the worker's main loop, so it must be quick.
+    pub fn on_acknowledged(&self, callback: impl FnOnce() + Send + 'static) {
+        self.acknowledgement.subscribe(Box::new(callback));
+    }
+
+    pub(super) fn acknowledgement(&self) -> Acknowledgement {
+        self.acknowledgement.clone()
     }
 
     /// Lets the other workers try a payload that this one cannot read, because they may have newer code.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
+use super::acknowledgement::Acknowledgement;
 use super::handler::StopHandle;
 use crate::wire::session::AttemptRef;
 
@@ -23,6 +24,7 @@ pub(super) struct HeldAttempts {
 struct Attempt {
     token: u64,
     stage: Stage,
+    acknowledgement: Acknowledgement,
 }
 
 enum Stage {
@@ -53,10 +55,17 @@ impl HeldAttempts {
     }
 
     /// Adds an attempt that has started, and aborts any older attempt of the same task.
-    pub(super) fn begin(&mut self, task: String, token: u64, stop: StopHandle, work: AbortHandle) {
-        let attempt = Attempt { token, stage: Stage::Running { stop, work } };
+    pub(super) fn begin(
+        &mut self,
+        task: String,
+        token: u64,
+        stop: StopHandle,
+        work: AbortHandle,
+        acknowledgement: Acknowledgement,
+    ) {
+        let attempt = Attempt { token, stage: Stage::Running { stop, work }, acknowledgement };
         if let Some(older) = self.attempts.insert(task, attempt) {
-            older.abort();
+            older.acknowledge();
         }
     }
 
@@ -86,7 +95,11 @@ impl HeldAttempts {
     /// attempt that the worker does not know. The result is kept until a node accepts or rejects it.
     pub(super) fn add_result(&mut self, task: String, token: u64, result: Arc<str>) {
         let stage = Stage::Ended { result, due: Instant::now() };
-        self.attempts.entry(task).or_insert(Attempt { token, stage });
+        self.attempts.entry(task).or_insert_with(|| Attempt {
+            token,
+            stage,
+            acknowledgement: Acknowledgement::default(),
+        });
     }
 
     /// Removes an attempt whose result was accepted or rejected, and aborts it if it is still running.
@@ -94,8 +107,13 @@ impl HeldAttempts {
         if self.get(task, token).is_some()
             && let Some(attempt) = self.attempts.remove(task)
         {
-            attempt.abort();
+            attempt.acknowledge();
         }
+    }
+
+    /// Removes all attempts, because the cluster waits for none of them.
+    pub(super) fn forget_all(&mut self) {
+        std::mem::take(&mut self.attempts).into_values().for_each(Attempt::acknowledge);
     }
 
     /// Postpones the next transmission of a result.
@@ -146,8 +164,13 @@ impl HeldAttempts {
 }
 
 impl Attempt {
-    fn abort(self) {
-        match self.stage {
+    fn acknowledge(self) {
+        self.abort();
+        self.acknowledgement.arrive();
+    }
+
+    fn abort(&self) {
+        match &self.stage {
             Stage::Running { work, .. } => work.abort(),
             Stage::Ended { .. } => {}
         }

@@ -2,6 +2,7 @@
 //! `docs/reference/worker-protocol.md`). The worker resends each result until the cluster accepts or rejects
 //! it, and switches to another node if necessary.
 
+mod acknowledgement;
 mod attempt;
 mod deadline;
 mod durable;

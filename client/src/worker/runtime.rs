@@ -486,7 +486,11 @@ impl Runtime {
                 }
                 return Some(match reason {
                     ByeReason::Superseded => SessionEnd::Superseded,
-                    ByeReason::Drained => SessionEnd::Drained,
+                    ByeReason::Drained => {
+                        // The `bye` can overtake the answer to the last result.
+                        self.held.forget_all();
+                        SessionEnd::Drained
+                    }
                     // After `unauthorized`, the next connection rereads the token file or is refused.
                     ByeReason::Shutdown | ByeReason::Protocol | ByeReason::Unknown(_) => SessionEnd::Broken,
                 });
@@ -510,7 +514,7 @@ impl Runtime {
             TaskCtx::attached(order, self.time, self.logs.clone(), Some(self.heartbeats.0.clone()));
         let ctx = extend(ctx);
         let (ended, name, handle) = (self.ended.0.clone(), task_id.clone(), stop.clone());
-        let turns = self.turns.clone();
+        let (turns, acknowledgement) = (self.turns.clone(), ctx.acknowledgement());
         let work = tokio::spawn(async move {
             // Each `async fn` that took the future by value would double its size.
             let attempt = pin!(attempt::run(handler, &ctx, handle.clone(), payload, grace));
@@ -519,7 +523,7 @@ impl Runtime {
             // Sending fails only if the worker has been dropped, and then the result is not needed.
             ended.send(AttemptResult { task_id: name, token, line }).await.ok();
         });
-        self.held.begin(task_id, token, stop, work.abort_handle());
+        self.held.begin(task_id, token, stop, work.abort_handle(), acknowledgement);
     }
 
     fn cancel(&mut self, order: CancelOrder) {
