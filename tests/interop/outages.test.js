@@ -124,3 +124,20 @@ describe("a restart on the same disk frees the group of a deployment without a w
     });
   }
 });
+
+test("the drain of a replacement neither waits for the deployment of its predecessor nor stops it", async (t) => {
+  const site = await startSite(t);
+  const { cluster } = site;
+  site.startDeployer("first");
+  const runId = await site.beginDeployment();
+  const mend = site.relay.cut();
+  const replacement = site.startWorker("--name=deployer", `--workspaces=${join(cluster.folder, "second")}`);
+  await eventually("the replacement has connected", () => replacement.output.includes("Connected"));
+  await cluster.call("POST", "/components/deployer/drain", { deadline: 0 });
+  await eventually("the replacement exits", () => replacement.child.exitCode === 0, 20_000);
+
+  mend();
+  await eventually("the first worker is back", async () => !(await cluster.call("GET", `/runs/${runId}`)).waitingFor);
+  site.openGate();
+  assert.equal((await cluster.ended(runId)).status, "completed");
+});

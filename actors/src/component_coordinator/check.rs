@@ -185,7 +185,7 @@ impl SessionRegistry {
         self.options.runtime.spawn(async move {
             let id = session.component.clone();
             let is_busy = registry.state.archive().inspect(move |state| {
-                state.running().contains_key(&id)
+                state.own_attempts(&id).next().is_some()
                     || state.components.get(&id).is_some_and(|row| state.has_unfinished_job(row))
             });
             if is_busy.await.unwrap_or(true) {

@@ -366,6 +366,11 @@ impl State {
         self.running().get(id).into_iter().flatten().filter_map(|task| self.tasks.get(task))
     }
 
+    /// The attempts of a component, without those of the processes that it has replaced.
+    pub fn own_attempts<'a>(&'a self, id: &ComponentId) -> impl Iterator<Item = &'a Task> + use<'a> {
+        self.attempts_on(id).filter(|task| task.former_process().is_none())
+    }
+
     pub fn absent_attempts(&self) -> impl Iterator<Item = &Task> {
         self.indexes.absent_on.values().flatten().filter_map(|task| self.tasks.get(task))
     }

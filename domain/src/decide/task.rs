@@ -404,7 +404,7 @@ pub(super) fn record_loss(state: &State, task: &Task, why: &Failure, pause: Opti
 /// Ends the attempts of a component whose drain deadline has expired.
 pub(super) fn drain_timed_out(state: &State, component: &ComponentId) -> Vec<Event> {
     let late = Failure::new(DRAIN_TIMEOUT, "the component was drained and its time was up");
-    state.attempts_on(component).flat_map(|task| time_out(state, task, late.clone())).collect()
+    state.own_attempts(component).flat_map(|task| time_out(state, task, late.clone())).collect()
 }
 
 /// Handles an expired deadline of a task.
