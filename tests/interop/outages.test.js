@@ -141,3 +141,14 @@ test("the drain of a replacement neither waits for the deployment of its predece
   site.openGate();
   assert.equal((await cluster.ended(runId)).status, "completed");
 });
+
+test("the removal of a connected worker does not free the group of its deployment", async (t) => {
+  const site = await startSite(t);
+  site.startDeployer("disk");
+  const runId = await site.beginDeployment();
+  const refused = await site.cluster.request("DELETE", "/components/deployer");
+  assert.deepEqual([refused.status, refused.text.includes(runId)], [422, true]);
+  site.openGate();
+  assert.equal((await site.cluster.ended(runId)).status, "completed");
+  await site.cluster.call("DELETE", "/components/deployer");
+});
