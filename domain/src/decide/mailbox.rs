@@ -196,14 +196,24 @@ pub(crate) fn successor(state: &State, run: &Run) -> Box<CreateRun> {
         priority: run.priority,
         origin: run.origin.clone(),
         earlier: Some(Earlier { run: run.id, how: Repeat::Detached }),
-        // The run may still hold its group during its cleanup, and must neither be cancelled nor cause a refusal.
-        group: run.group.clone().map(|group| Group { on_conflict: OnConflict::Queue, ..group }),
+        // The inputs are those of the first request, so they must not replace what a newer run has done.
+        age: Some(state.age_of(run)),
+        group: run.group.clone().map(behind_predecessor),
         dedupe: run.dedupe.clone(),
         mailbox: Some(Box::new(Mailbox { is_successor: true, ..Mailbox::default() })),
         masks: run.masks.clone(),
         lost_work: lost_work::of(state, run),
         ..CreateRun::new(child_id(state.meta.now, run.id, Role::Step(StepIx::MAX)), run.definition)
     })
+}
+
+/// The predecessor may still hold the group during its cleanup, and must neither be cancelled nor cause a refusal.
+fn behind_predecessor(group: Group) -> Group {
+    let on_conflict = match group.on_conflict {
+        OnConflict::Queue | OnConflict::Reject => OnConflict::Queue,
+        OnConflict::CancelRunning | OnConflict::SkipOutdated => OnConflict::SkipOutdated,
+    };
+    Group { on_conflict, ..group }
 }
 
 /// Gives a signal that has left the run `from` to the run of its key. An accepted signal ignores [`WAITING_MAX`].

@@ -156,6 +156,23 @@ fn the_next_run_of_a_key_waits_for_the_group_of_its_predecessor() {
 }
 
 #[test]
+fn the_next_run_of_a_key_does_not_follow_a_newer_run_with_its_old_inputs() {
+    let mut flow = batcher(false);
+    for (item, key) in [(1_u128, "old"), (2, "old"), (3, "new")] {
+        let Command::CreateRun(mut create) = create_run(item, &flow.definition) else { unreachable!() };
+        (create.dedupe, create.signal) =
+            (Some(key.into()), Some(Box::new(("item".into(), item.to_string().into()))));
+        create.group = Some(Group { name: "live".into(), limit: 1, on_conflict: OnConflict::SkipOutdated });
+        flow.send(Command::CreateRun(create));
+    }
+    flow.play("first flush first flush");
+    assert_eq!(
+        (&*taken(&flow), not_taken(&flow.cluster), flow.cluster.state.runs.len()),
+        ("13", vec!["2"], 0)
+    );
+}
+
+#[test]
 fn a_signal_during_the_cleanup_does_not_overtake_older_ones() {
     let mut flow = batcher(true);
     (1..=2).for_each(|item| add(&mut flow, item));
