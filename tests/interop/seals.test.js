@@ -143,6 +143,18 @@ describe("a sealed job", { concurrency: 3 }, () => {
     assert.match(await team.orc("runs", "logs", runId), /Warning: the job has moved from \S+ to \S+.*--workspaces/);
   });
 
+  test("has no modified files for git, except those that it has modified", async (t) => {
+    const team = await startTeam(t);
+    const report = "echo $(git diff-index --name-only HEAD; git -C inner diff-index --name-only HEAD) >>$OUTSIDE/modified";
+    const build = `ln -s same link; git add link; git -c user.name=a -c user.email=a@example.test commit -qm Link
+      git clone -q . inner; echo 2 >edited; ${report}; git config core.fsmonitor "touch $OUTSIDE/hook; false"`;
+    const use = `test ! -e $OUTSIDE/hook; git config --unset core.fsmonitor; ${report}`;
+    const runId = await moved(team, [{ run: build }, ASK, { run: use }], { files: { same: "1", edited: "1" } });
+
+    await team.assertEnds(runId, "completed");
+    assert.deepEqual(team.lines("modified"), ["edited", "edited"]);
+  });
+
   test("prefers a worker that has its path", async (t) => {
     const team = await startTeam(t);
     const between = async ({ disk }) => {

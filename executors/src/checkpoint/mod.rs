@@ -6,6 +6,7 @@ mod chain;
 mod commit;
 mod delta;
 pub(crate) mod effects;
+mod git_index;
 mod job;
 mod links;
 pub(crate) mod seal;
