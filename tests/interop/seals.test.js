@@ -19,12 +19,12 @@ async function withEnvironments(t) {
 }
 
 /** Runs `steps` on a worker that leaves at the approval, and then on a new one. */
-async function moved(team, steps, { files, flags = [], between = () => {}, disk } = {}) {
-  const first = team.worker("one", { flags: ["--one-job", ...flags] });
+async function moved(team, steps, { files, flags = [], env, between = () => {}, second } = {}) {
+  const first = team.worker("one", { env, flags: ["--one-job", ...flags] });
   const runId = await team.push(steps, files);
   await eventually("the worker exits", () => first.child.exitCode === 0);
   await between(first);
-  team.worker("two", { flags, disk });
+  team.worker("two", { env, flags, ...second });
   await team.approve();
   return runId;
 }
@@ -153,6 +153,26 @@ describe("a sealed job", { concurrency: 3 }, () => {
 
     await team.assertEnds(runId, "completed");
     assert.deepEqual(team.lines("modified"), ["edited", "edited"]);
+  });
+
+  test("keeps the exact version of its tool, although a newer one has been released", async (t) => {
+    const [team, bin] = [await startTeam(t), temporaryFolder()];
+    const release = (newest) => {
+      const script = `#!/bin/sh
+        [ "$2" != --help ] || exec echo --skip-run-link-scripts
+        while [ "$1" != --prefix ]; do shift; done
+        case $5 in *==*) version=\${5#*==} ;; *) version=${newest} ;; esac
+        mkdir -p $2/bin $2/conda-meta; touch $2/conda-meta/nodejs-$version-0.json
+        echo "echo $version" >$2/bin/node; chmod +x $2/bin/node`;
+      writeFileSync(join(bin, "micromamba"), script, { mode: 0o755 });
+    };
+    release("26.1.0");
+    const step = { tools: { node: 26 }, run: "node >>$OUTSIDE/versions" };
+    const env = { PATH: `${bin}:${process.env.PATH}` };
+    const runId = await moved(team, [step, ASK, step], { env, between: () => release("26.2.0") });
+
+    await team.assertEnds(runId, "completed");
+    assert.deepEqual(team.lines("versions"), ["26.1.0", "26.1.0"]);
   });
 
   test("prefers a worker that has its path", async (t) => {

@@ -66,8 +66,8 @@ pub(super) struct JobHead {
     pub(super) root: PathBuf,
     /// Only a job with unconfined steps has a `TMPDIR`, and has seen its paths.
     pub(super) temp: Option<PathBuf>,
-    /// The copies of tools that no step has changed.
-    pub(super) tools: Vec<(Area, String)>,
+    /// The name and the exact version of each copy of a tool that no step has changed.
+    pub(super) tools: Vec<(Area, String, String)>,
     cache_count: usize,
     areas: Vec<Area>,
     cache_marks: Vec<String>,
@@ -98,10 +98,10 @@ impl ListedJob {
                     Some(copies) => {
                         let changed = changed_copies(&copies, std::time::UNIX_EPOCH, is_cancelled)?;
                         tools.extend(
-                            installed(&copies)
+                            installed(&copies)?
                                 .into_iter()
-                                .filter(|name| !changed.contains(name))
-                                .map(|name| (area, name)),
+                                .filter(|(name, _)| !changed.contains(name))
+                                .map(|(name, exact)| (area, name, exact)),
                         );
                         changed
                     }

@@ -107,7 +107,8 @@ impl Installer<'_> {
     }
 
     async fn create(&self, toolchain: &Toolchain, turn: &Turn) -> Result<(), TaskError> {
-        let (title, began, home) = (toolchain.title(), Instant::now(), Folder::new()?);
+        let title = format!("{} {}", toolchain.tool.name(), toolchain.release());
+        let (began, home) = (Instant::now(), Folder::new()?);
         let mut work = Box::pin(process::run(self.call(toolchain, turn, home.path()), self.ctx, &home));
         let ended = loop {
             match timeout(PROGRESS_INTERVAL, &mut work).await {
@@ -144,8 +145,9 @@ impl Installer<'_> {
             argv.extend([OsString::from(option), OsString::from(path)]);
         }
         // With one sign, 17.0.4 would also match 17.0.4.1.
-        let sign = if orc_internal::toolchains::is_exact(&toolchain.version) { "==" } else { "=" };
-        argv.push(format!("{}{sign}{}", package(toolchain.tool), toolchain.version).into());
+        let is_exact = !toolchain.exact.is_empty() || orc_internal::toolchains::is_exact(&toolchain.version);
+        let sign = if is_exact { "==" } else { "=" };
+        argv.push(format!("{}{sign}{}", package(toolchain.tool), toolchain.release()).into());
         argv.extend((toolchain.tool == Tool::Python).then(|| OsString::from("pip")));
         let mut variables: Vec<(OsString, OsString)> = env::vars_os()
             .filter(|(name, _)| INHERITED.split(' ').any(|known| name.eq_ignore_ascii_case(known)))

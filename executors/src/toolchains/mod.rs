@@ -39,7 +39,7 @@ const MARK: &str = "complete";
 pub(crate) struct Toolchain {
     tool: Tool,
     version: String,
-    /// The version that was installed.
+    /// The version that was installed. It is empty until the job's first installation.
     exact: String,
     pub(crate) folder: PathBuf,
     /// The path at which the step sees `folder`.
@@ -78,8 +78,8 @@ pub(crate) async fn install(
     Ok(temporary)
 }
 
-/// The names of the installed copies in a folder, such as `python-3.12`.
-pub(crate) fn installed(copies: &Path) -> Vec<String> {
+/// The name and the exact version of each installed copy in a folder, such as `python-3.12` and `3.12.4`.
+pub(crate) fn installed(copies: &Path) -> std::io::Result<Vec<(String, String)>> {
     let names = std::fs::read_dir(copies)
         .into_iter()
         .flatten()
@@ -88,20 +88,24 @@ pub(crate) fn installed(copies: &Path) -> Vec<String> {
     let mut names =
         Vec::from_iter(names.filter_map(|name| Some(name.strip_suffix(MARK)?.strip_suffix('.')?.to_owned())));
     names.sort_unstable();
-    names
+    let exact_of = |name: &str| std::fs::read_to_string(copies.join(name).with_added_extension(MARK));
+    names.into_iter().map(|name| exact_of(&name).map(|exact| (name, exact))).collect()
 }
 
-/// Installs a copy of a restored job, because its files may link to it.
+/// Installs a copy of a restored job in the version that the job had, because its files may depend on it.
 pub(crate) async fn reinstall(
     ctx: &TaskCtx,
     workspaces: &Workspaces,
     copies: &Path,
     name: &str,
+    exact: &str,
     is_confined: bool,
 ) -> Result<(), TaskError> {
     let named = name.split_once('-').and_then(|(tool, text)| Tool::of_name(tool).zip(version(text)));
+    let named = named.filter(|_| version(exact).is_some());
     let Some(((tool, version), program)) = named.zip(MICROMAMBA.as_deref()) else {
-        return Err(TaskError::permanent(TOOL_UNAVAILABLE, format!("this worker cannot install {name:.40}")));
+        let message = format!("this worker cannot install {name:.40} in version {exact:.40}");
+        return Err(TaskError::permanent(TOOL_UNAVAILABLE, message));
     };
     let installer = Installer {
         ctx,
@@ -109,7 +113,8 @@ pub(crate) async fn reinstall(
         cache: PackageCache::in_base(workspaces.base()),
         credentials: mirrors::credentials(),
     };
-    installer.ensure(&Toolchain::new(tool, version.to_owned(), copies, is_confined)).await.map(drop)
+    let toolchain = Toolchain::new(tool, version.to_owned(), copies, is_confined);
+    installer.ensure(&Toolchain { exact: exact.to_owned(), ..toolchain }).await.map(drop)
 }
 
 /// A sandbox may change its copies, so a step on the machine must never run those. They are also apart from the
@@ -185,6 +190,11 @@ impl Toolchain {
     /// The tool and its version as the step has written them, such as `python 3.12`.
     fn title(&self) -> String {
         format!("{} {}", self.tool.name(), self.version)
+    }
+
+    /// The version to install.
+    fn release(&self) -> &str {
+        if self.exact.is_empty() { &self.version } else { &self.exact }
     }
 
     /// What cached files may depend on. `python: 3` stands for another Python each year.
