@@ -175,6 +175,14 @@ describe("a sealed job", { concurrency: 3 }, () => {
     assert.deepEqual(team.lines("versions"), ["26.1.0", "26.1.0"]);
   });
 
+  test("keeps its home on a worker without --job-homes", async (t) => {
+    const team = await startTeam(t);
+    const steps = [{ run: "echo staging >~/context" }, ASK, { run: "grep staging ~/context" }];
+    const second = { flags: [], env: { HOME: temporaryFolder() } };
+
+    await team.assertEnds(await moved(team, steps, { flags: ["--job-homes"], second }), "completed");
+  });
+
   test("prefers a worker that has its path", async (t) => {
     const team = await startTeam(t);
     const between = async ({ disk }) => {

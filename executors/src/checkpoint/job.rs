@@ -11,7 +11,7 @@ use super::StoredFolder;
 use super::archive::{check_size, open_root, read_number, remove};
 use super::caches::{self, CachedFiles, OmittedCache};
 use crate::files::{Listing, empty_folder, open_inside, unpack_without};
-use crate::job::{restore_temp_folder, temp_folder_of, temp_path_of};
+use crate::job::{HOME_MARK, restore_temp_folder, temp_folder_of, temp_path_of};
 use crate::toolchains::{COPIES, SANDBOXED, changed_copies, installed};
 
 /// The private file that marks the workspace of a job with seals.
@@ -70,7 +70,8 @@ pub(super) struct JobHead {
     pub(super) tools: Vec<(Area, String, String)>,
     cache_count: usize,
     areas: Vec<Area>,
-    cache_marks: Vec<String>,
+    /// The private files that mark restored caches, and a home of the job.
+    marks: Vec<String>,
 }
 
 /// A job's parts, listed for a link.
@@ -116,11 +117,11 @@ impl ListedJob {
         }
         let names =
             fs::read_dir(&folder.private)?.flatten().filter_map(|entry| entry.file_name().into_string().ok());
-        let mut cache_marks = Vec::from_iter(names.filter(|name| is_cache_mark(name)));
-        cache_marks.sort_unstable();
+        let mut marks = Vec::from_iter(names.filter(|name| is_carried_mark(name)));
+        marks.sort_unstable();
         let (caches, temp) = (cached.omitted(), temp_path_of(&folder.private));
         let head =
-            JobHead { root: folder.root.clone(), temp, tools, cache_count: caches.len(), areas, cache_marks };
+            JobHead { root: folder.root.clone(), temp, tools, cache_count: caches.len(), areas, marks };
         Ok(Self { head, caches, listings })
     }
 
@@ -191,7 +192,7 @@ impl StoredJob {
             unpack_without(&mut archive, root, &|_| false)?;
             io::copy(&mut archive, &mut io::sink())?;
         }
-        let mut marks = self.head.cache_marks.iter().filter(|name| is_cache_mark(name));
+        let mut marks = self.head.marks.iter().filter(|name| is_carried_mark(name));
         marks.try_for_each(|name| File::create(folder.private.join(name)).map(drop))
     }
 
@@ -211,7 +212,8 @@ impl StoredJob {
     }
 }
 
-fn is_cache_mark(name: &str) -> bool {
+fn is_carried_mark(name: &str) -> bool {
     let digits = name.strip_prefix(CACHE_MARK).unwrap_or_default();
-    digits.len() == CACHE_MARK_DIGITS && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
+    name == HOME_MARK
+        || (digits.len() == CACHE_MARK_DIGITS && digits.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }

@@ -17,6 +17,9 @@ use crate::place::no_folder;
 use crate::setup::StepSetup;
 use crate::workdir::AttemptDir;
 
+/// The private file that marks a job with its own home, which it keeps on a worker without `--job-homes`.
+pub(crate) const HOME_MARK: &str = "has-home";
+
 /// Gives an unconfined step the folders of its job, unless `env` names others. Keep the result while the step runs.
 pub(crate) fn add_variables(
     workdir: &Workdir,
@@ -27,6 +30,7 @@ pub(crate) fn add_variables(
     let Some(workspace) = dir.workspace.as_ref().filter(|_| !setup.is_isolated()) else { return Ok(None) };
     if let Some(home) = home_of(workdir, dir) {
         fs::create_dir_all(&home).map_err(no_folder)?;
+        fs::write(workspace.private.join(HOME_MARK), "").map_err(no_folder)?;
         env.entry("HOME".to_owned()).or_insert_with(|| home.display().to_string());
     }
     let temp = TempFolder::open(&workspace.private).map_err(no_folder)?;
@@ -36,6 +40,8 @@ pub(crate) fn add_variables(
 
 /// The home of a job's unconfined steps, unless they have the worker's.
 pub(crate) fn home_of(workdir: &Workdir, dir: &AttemptDir) -> Option<PathBuf> {
+    let workspace = dir.workspace.as_ref()?;
+    let has_home = workdir.has_job_homes || workspace.private.join(HOME_MARK).exists();
     // Beside the workspace, the home also has a path that repeats for caches.
-    Some(dir.workspace.as_ref().filter(|_| workdir.has_job_homes)?.path().with_file_name("home"))
+    has_home.then(|| workspace.path().with_file_name("home"))
 }
