@@ -183,6 +183,41 @@ describe("a sealed job", { concurrency: 3 }, () => {
     await team.assertEnds(await moved(team, steps, { flags: ["--job-homes"], second }), "completed");
   });
 
+  test("keeps its hard links, also after their folder was renamed", async (t) => {
+    const team = await startTeam(t);
+    const steps = [
+      { run: "for d in . ~; do mkdir $d/a; head -c 300K /dev/urandom >$d/a/f; cp -al $d/a $d/b; cp -al $d/a $d/c; done; sleep 0.1" },
+      { effects: true, run: "mv a z" },
+      ASK,
+      { run: "test b/f -ef c/f -a b/f -ef z/f -a ! -e a -a ~/a/f -ef ~/c/f; cmp z/f c/f" },
+    ];
+
+    await team.assertEnds(await moved(team, steps, { flags: ["--job-homes"] }), "completed");
+  });
+
+  test("counts a file with hard links once toward its size", async (t) => {
+    const team = await startTeam(t);
+    team.worker("one", { flags: ["--checkpoint-mib=1"] });
+    const runId = await team.push([{ run: "head -c 600K /dev/urandom >a; ln a b" }, { effects: true, run: "true" }]);
+
+    await team.assertEnds(runId, "completed");
+    assert.equal((await team.seals(runId)).length, 1);
+  });
+
+  test("keeps the times of its folders and symbolic links", async (t) => {
+    const team = await startTeam(t);
+    const report = "echo $(find out -printf '%p %T@\\n' | sort) >>$OUTSIDE/times";
+    const steps = [
+      { run: "mkdir -p out/lib; echo 1 >out/lib/x.so.1; ln -s x.so.1 out/lib/x.so; sleep 0.1" },
+      { effects: true, run: `echo 2 >>out/lib/x.so.1; ${report}` },
+      ASK,
+      { run: report },
+    ];
+
+    await team.assertEnds(await moved(team, steps), "completed");
+    assert.equal(...team.lines("times"));
+  });
+
   test("prefers a worker that has its path", async (t) => {
     const team = await startTeam(t);
     const between = async ({ disk }) => {

@@ -12,7 +12,7 @@ use tempfile::NamedTempFile;
 
 use super::{IDENTITY, NOTES, StoredFolder, commit::STAMPS};
 use crate::checkout::git::entries;
-use crate::files::{Listing, empty_folder, folder_and_name, invalid, remove_tree, unpack_without};
+use crate::files::{Listing, empty_folder, folder_and_name, invalid, remove_tree, unpack_exactly};
 
 const FORMAT: &[u8] = b"orc folder 1";
 /// The private file with the stamp and the path of each entry of the stored base.
@@ -117,9 +117,9 @@ pub(super) fn unpack<R: Read>(
     empty_folder(&folder.root)?;
     fill()?;
     let outdated: HashSet<&[u8]> = entries(&head.outdated).collect();
-    unpack_without(base, open_root(folder)?, &|path| outdated.contains(path.as_os_str().as_bytes()))?;
+    unpack_exactly(base, open_root(folder)?, &|path| outdated.contains(path.as_os_str().as_bytes()))?;
     if let Some(changes) = changes {
-        unpack_without(changes, open_root(folder)?, &|_| false)?;
+        unpack_exactly(changes, open_root(folder)?, &|_| false)?;
     }
     for (name, section) in CARRIED.into_iter().zip(&head.carried) {
         let Some(content) = section.get(1..) else { continue };

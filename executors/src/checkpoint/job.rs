@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::StoredFolder;
 use super::archive::{check_size, open_root, read_number, remove};
 use super::caches::{self, CachedFiles, OmittedCache};
-use crate::files::{Listing, empty_folder, open_inside, unpack_without};
+use crate::files::{Listing, empty_folder, open_inside, unpack_exactly};
 use crate::job::{HOME_MARK, restore_temp_folder, temp_folder_of, temp_path_of};
 use crate::toolchains::{COPIES, SANDBOXED, changed_copies, installed};
 
@@ -111,7 +111,9 @@ impl ListedJob {
             if !patterns.is_empty() {
                 let patterns = Vec::from_iter(patterns.iter().map(String::as_str));
                 let is_own = |path: &Path, entry: &_| !cached.take(area, path, entry);
-                listings.push(Listing::filtered(root, &patterns, is_cancelled, is_own)?);
+                let mut listing = Listing::filtered(root, &patterns, is_cancelled, is_own)?;
+                listing.make_exact();
+                listings.push(listing);
                 areas.push(area);
             }
         }
@@ -189,7 +191,7 @@ impl StoredJob {
             self.put_back_caches(*area, folder, archives)?;
             let bytes = read_number(input)?;
             let mut archive = input.take(bytes);
-            unpack_without(&mut archive, root, &|_| false)?;
+            unpack_exactly(&mut archive, root, &|_| false)?;
             io::copy(&mut archive, &mut io::sink())?;
         }
         let mut marks = self.head.marks.iter().filter(|name| is_carried_mark(name));

@@ -74,8 +74,11 @@ pub(super) fn pack_folder(
     is_cancelled: &dyn Fn() -> bool,
 ) -> io::Result<Link> {
     let mut cached = CachedFiles::read(&folder.private);
-    let (listing, omitted) = Omitted::list(folder, &mut cached, is_cancelled)?;
+    let (mut listing, omitted) = Omitted::list(folder, &mut cached, is_cancelled)?;
     let is_sealed = folder.private.join(job::MARK).exists();
+    if is_sealed {
+        listing.make_exact();
+    }
     let (job, own_bytes) =
         (is_sealed.then(|| ListedJob::of(folder, cached, is_cancelled)).transpose()?, listing.bytes());
     let (origin, outdated) = omitted.map(|omitted| (omitted.origin, omitted.outdated)).unzip();

@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use rustix::fs::{Mode, Stat, fchmod, fstat, readlinkat, symlinkat};
 use tar::{Builder, EntryType};
 
-use super::pack::{append, inspect};
+use super::pack::{FirstPaths, append, append_exact_time, append_hard_link, inspect};
 use super::{Selection, about, folder_and_name, invalid, open_below, open_file, open_inside};
 
 /// A listing is kept in memory.
@@ -25,6 +25,10 @@ pub(crate) struct Listing {
     root: File,
     selection: Selection,
     pub(crate) entries: BTreeMap<PathBuf, Listed>,
+    /// The further names of files with hard links, each with the first name.
+    further_names: Vec<(PathBuf, PathBuf)>,
+    /// Set by [`Self::make_exact`]. Holds the names that are packed as hard links, each with its target.
+    exact: Option<BTreeMap<PathBuf, PathBuf>>,
 }
 
 pub(crate) struct Listed {
@@ -52,7 +56,8 @@ impl Listing {
     ) -> io::Result<Self> {
         let patterns = Vec::from_iter(patterns.iter().map(|pattern| (*pattern).to_owned()));
         let (selection, mut entries) = (Selection::new(root.try_clone()?, &patterns)?, BTreeMap::new());
-        let now = SystemTime::now();
+        let (now, mut first_paths, mut further_names) =
+            (SystemTime::now(), FirstPaths::default(), Vec::new());
         selection.walk(is_cancelled, &mut |found| {
             if entries.len() == LISTED_MAX {
                 return Err(invalid(format!("the folder has more than {LISTED_MAX} entries")));
@@ -60,10 +65,29 @@ impl Listing {
             let entry = Listed::of(found.kind, &found.stat, now);
             if is_wanted(found.path, &entry) {
                 entries.insert(found.path.to_owned(), entry);
+                further_names.extend(first_paths.before(found).map(|first| (found.path.to_owned(), first)));
             }
             Ok(())
         })?;
-        Ok(Self { root, selection, entries })
+        Ok(Self { root, selection, entries, further_names, exact: None })
+    }
+
+    /// Makes [`Self::pack`] keep hard links, and the exact times of folders and symbolic links. Workers of release
+    /// 0.3.0 cannot unpack that. An entry that is removed afterwards must be in the target before the archive is unpacked.
+    pub(crate) fn make_exact(&mut self) {
+        let mut links = BTreeMap::new();
+        for (path, first) in std::mem::take(&mut self.further_names) {
+            if self.entries.contains_key(&first)
+                && let Some(entry) = self.entries.get_mut(&path)
+            {
+                // The link is outdated when the folder of its target is renamed, although its file has not changed.
+                let mut hasher = DefaultHasher::new();
+                (entry.stamp, &first).hash(&mut hasher);
+                (entry.stamp, entry.bytes) = (hasher.finish(), 0);
+                links.insert(path, first);
+            }
+        }
+        self.exact = Some(links);
     }
 
     /// Visits the entries of a selection without keeping them.
@@ -84,14 +108,22 @@ impl Listing {
     pub(crate) fn pack(&self, output: impl Write, is_cancelled: &dyn Fn() -> bool) -> io::Result<()> {
         let (mut archive, mut count) = (Builder::new(output), 0);
         self.selection.walk(is_cancelled, &mut |found| {
+            let first = self.exact.as_ref().and_then(|links| links.get(found.path));
             let fits = |listed: &Listed| {
-                listed.kind == found.kind && found.bytes() <= listed.bytes + GROWTH_BYTES_MAX
+                listed.kind == found.kind
+                    && (first.is_some() || found.bytes() <= listed.bytes + GROWTH_BYTES_MAX)
             };
-            if self.entries.get(found.path).is_some_and(fits) {
-                count += 1;
-                append(&mut archive, found)?;
+            if !self.entries.get(found.path).is_some_and(fits) {
+                return Ok(());
             }
-            Ok(())
+            count += 1;
+            if let Some(first) = first {
+                return append_hard_link(&mut archive, found, first);
+            }
+            if self.exact.is_some() && !found.kind.is_file() {
+                append_exact_time(&mut archive, &found.stat)?;
+            }
+            append(&mut archive, found)
         })?;
         if count != self.entries.len() {
             return Err(io::Error::other("the folder changed while it was being read"));

@@ -38,7 +38,7 @@ pub(crate) use times::FileTimes;
 pub(crate) use transfer::{Content, Packing, Source, file_pieces, hash, measure, receive, until_dropped};
 pub use transfer::{UnpackError, unpack_artifact};
 pub(crate) use unpack::{
-    LinkToSource, PartlyUnpacked, Restoring, Unpacked, unpack_cache_without, unpack_without,
+    LinkToSource, PartlyUnpacked, Restoring, Unpacked, unpack_cache_without, unpack_exactly, unpack_without,
 };
 
 /// The maximum number of files, folders and links in one archive.

@@ -84,10 +84,10 @@ pub(super) struct Found<'a> {
 /// The first path of each file that has several. Beside the inode, the key has the time of the last change,
 /// because a new file may get the inode of a removed one.
 #[derive(Default)]
-struct FirstPaths(HashMap<[i128; 5], PathBuf>);
+pub(super) struct FirstPaths(HashMap<[i128; 5], PathBuf>);
 
 impl FirstPaths {
-    fn before(&mut self, found: &Found<'_>) -> Option<PathBuf> {
+    pub(super) fn before(&mut self, found: &Found<'_>) -> Option<PathBuf> {
         let stat = &found.stat;
         if !found.kind.is_file() || stat.st_nlink < 2 {
             return None;
@@ -291,9 +291,7 @@ impl Selection {
             if self.keeps_hard_links
                 && let Some(first) = first_paths.before(found)
             {
-                let link = Found { kind: EntryType::Link, stat, ..*found };
-                let header = header_of(&mut archive, &link, first.as_os_str().as_bytes())?;
-                return archive.append(&header, io::empty());
+                return append_hard_link(&mut archive, &Found { stat, ..*found }, &first);
             }
             append(&mut archive, &Found { stat, ..*found })
         })?;
@@ -419,12 +417,29 @@ pub(super) fn append(archive: &mut Builder<impl Write>, found: &Found<'_>) -> io
     Ok(())
 }
 
+pub(super) fn append_hard_link(
+    archive: &mut Builder<impl Write>,
+    found: &Found<'_>,
+    first: &Path,
+) -> io::Result<()> {
+    let link = Found { kind: EntryType::Link, ..*found };
+    let header = header_of(archive, &link, first.as_os_str().as_bytes())?;
+    archive.append(&header, io::empty())
+}
+
+/// Extends the next entry. A plain header has whole seconds, but build tools compare times more finely.
+pub(super) fn append_exact_time(archive: &mut Builder<impl Write>, stat: &Stat) -> io::Result<()> {
+    if stat.st_mtime_nsec == 0 {
+        return Ok(());
+    }
+    let time = format!("{}.{:09}", stat.st_mtime, stat.st_mtime_nsec);
+    archive.append_pax_extensions([("mtime", time.as_bytes())])
+}
+
 /// Also appends the entries that extend the header. `target` is empty unless the entry is a link.
 fn header_of(archive: &mut Builder<impl Write>, found: &Found<'_>, target: &[u8]) -> io::Result<Header> {
-    // A plain header has whole seconds, but build tools compare the times of files more finely.
-    if found.kind.is_file() && found.stat.st_mtime_nsec != 0 {
-        let time = format!("{}.{:09}", found.stat.st_mtime, found.stat.st_mtime_nsec);
-        archive.append_pax_extensions([("mtime", time.as_bytes())])?;
+    if found.kind.is_file() {
+        append_exact_time(archive, &found.stat)?;
     }
     let mut header = Header::new_gnu();
     header.set_entry_type(found.kind);

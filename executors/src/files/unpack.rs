@@ -14,7 +14,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use rustix::fs::{
-    AtFlags, CWD, FileType, Mode, OFlags, linkat, openat, readlinkat, renameat, statat, symlinkat, unlinkat,
+    AtFlags, CWD, FileType, Mode, OFlags, Timespec, Timestamps, linkat, openat, readlinkat, renameat, statat,
+    symlinkat, unlinkat, utimensat,
 };
 use rustix::io::Errno;
 use tar::{Archive, Entry, EntryType};
@@ -73,7 +74,7 @@ impl PartlyUnpacked {
 #[error("it has a hard link to {}, which belongs to the checkout", .0.display())]
 pub(crate) struct LinkToSource(PathBuf);
 
-/// `bytes_max` is the stated length of the archive. Only a cache may have hard links.
+/// `bytes_max` is the stated length of the archive. An artifact may have no hard links.
 pub(super) fn unpack(
     input: impl Read,
     bytes_max: u64,
@@ -98,13 +99,25 @@ pub(crate) fn unpack_without(
     write_entries(input, u64::MAX, target, None, is_skipped).map(drop)
 }
 
+/// Unpacks one layer of a stored folder, with its hard links and all its times.
+pub(crate) fn unpack_exactly(
+    input: impl Read,
+    target: File,
+    is_skipped: &dyn Fn(&Path) -> bool,
+) -> io::Result<()> {
+    let cursor = Cursor { is_exact: true, ..Cursor::new(target, None) };
+    write_with(cursor, input, u64::MAX, None, is_skipped).map(drop)
+}
+
+/// Unpacks a cache as a layer of a stored folder.
 pub(crate) fn unpack_cache_without(
     input: impl Read,
     target: File,
     cache: &Restoring,
     is_skipped: &dyn Fn(&Path) -> bool,
 ) -> io::Result<()> {
-    write_entries(input, u64::MAX, target, Some(cache), is_skipped).map(drop)
+    let cursor = Cursor { is_exact: true, ..Cursor::new(target, cache.before) };
+    write_with(cursor, input, u64::MAX, Some(cache), is_skipped).map(drop)
 }
 
 /// Unpacks an artifact, and gives no file a time before `floor`.
@@ -138,16 +151,17 @@ fn write_with(
     let entries = for_each_entry(input, bytes_max, |path, entry| {
         let time = times.map(|times| times.get(index)).transpose()?;
         index += 1;
-        match cache {
-            _ if is_skipped(path) => return io::copy(entry, &mut io::sink()).map(drop),
-            Some(cache) if entry.header().entry_type().is_hard_link() => {
-                let first = first_path(entry)?;
-                if cache.kept.contains(&first) {
-                    return Err(io::Error::other(LinkToSource(first)));
-                }
-                cursor.hard_link(&first, path)?;
+        if is_skipped(path) {
+            return io::copy(entry, &mut io::sink()).map(drop);
+        }
+        if entry.header().entry_type().is_hard_link() && (cache.is_some() || cursor.is_exact) {
+            let first = first_path(entry)?;
+            if cache.is_some_and(|cache| cache.kept.contains(&first)) {
+                return Err(io::Error::other(LinkToSource(first)));
             }
-            _ => cursor.write(path, entry, time)?,
+            cursor.hard_link(&first, path)?;
+        } else {
+            cursor.write(path, entry, time)?;
         }
         cursor.has_written |= !entry.header().entry_type().is_dir();
         Ok(())
@@ -267,6 +281,8 @@ struct Cursor {
     replaced: PathSample,
     /// Whether the target has got a file, a link or a new folder.
     has_written: bool,
+    /// Whether symbolic links get their times, and folders keep theirs when an entry is added.
+    is_exact: bool,
 }
 
 struct OpenFolder {
@@ -292,7 +308,7 @@ impl Attributes {
 impl Cursor {
     fn new(target: File, before: Option<SystemTime>) -> Self {
         let (floor, replaced) = (SystemTime::UNIX_EPOCH, PathSample::default());
-        Self { target, before, floor, open: Vec::new(), replaced, has_written: false }
+        Self { target, before, floor, open: Vec::new(), replaced, has_written: false, is_exact: false }
     }
 
     fn write(
@@ -322,12 +338,13 @@ impl Cursor {
             }
             EntryType::Symlink => {
                 let target = entry.link_name()?.ok_or_else(|| invalid("the link has no target"))?;
+                let is_exact = self.is_exact;
                 let parent = self.enter(parents)?;
                 let present = readlinkat(parent, *name, Vec::new());
-                if present.is_ok_and(|present| present.as_bytes() == target.as_os_str().as_bytes()) {
-                    return Ok(());
+                if !present.is_ok_and(|present| present.as_bytes() == target.as_os_str().as_bytes()) {
+                    link(parent, name, |name| Ok(symlinkat(&*target, parent, name)?))?;
                 }
-                link(parent, name, |name| Ok(symlinkat(&*target, parent, name)?))
+                if is_exact { set_time_of_link(parent, name, modified) } else { Ok(()) }
             }
             EntryType::XGlobalHeader => Ok(()),
             _ => Err(invalid("an archive may contain only files, folders and symbolic links")),
@@ -364,9 +381,11 @@ impl Cursor {
                 self.has_written || statat(self.current(), *name, AtFlags::SYMLINK_NOFOLLOW).is_err();
             let file = open_folder(self.current(), name, true)?;
             self.has_written = has_written;
-            let (found, mut attributes) = (file.metadata()?, None);
-            if found.mode() & 0o700 != 0o700 {
-                attributes = Some(Attributes { mode: found.mode(), modified: found.modified()? });
+            let found = file.metadata()?;
+            let is_locked = found.mode() & 0o700 != 0o700;
+            let present = Attributes { mode: found.mode(), modified: found.modified()? };
+            let attributes = (is_locked || self.is_exact).then_some(present);
+            if is_locked {
                 file.set_permissions(Permissions::from_mode(found.mode() | 0o700))?;
             }
             self.open.push(OpenFolder { name: name.into(), file, attributes });
@@ -390,9 +409,17 @@ fn moved_before(limit: SystemTime, time: SystemTime) -> SystemTime {
     start + WINDOW.mul_f64(excess.div_duration_f64(excess.saturating_add(HALFWAY)))
 }
 
-/// The fraction of a file's modification time, from its PAX header.
+fn set_time_of_link(parent: &File, name: &OsStr, time: SystemTime) -> io::Result<()> {
+    let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let time = Timespec::try_from(since).map_err(io::Error::other)?;
+    let times = Timestamps { last_access: time, last_modification: time };
+    Ok(utimensat(parent, name, &times, AtFlags::SYMLINK_NOFOLLOW)?)
+}
+
+/// The fraction of an entry's modification time, from its PAX header.
 fn nanoseconds(entry: &mut Entry<'_, impl Read>) -> Option<u32> {
-    if !entry.header().entry_type().is_file() {
+    if !matches!(entry.header().entry_type(), EntryType::Regular | EntryType::Directory | EntryType::Symlink)
+    {
         return None;
     }
     let time = entry.pax_extensions().ok()??.flatten().find(|field| field.key_bytes() == b"mtime")?;
