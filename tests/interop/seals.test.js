@@ -312,6 +312,19 @@ describe("a sealed job", { concurrency: 3 }, () => {
     }
   });
 
+  test("is restored after it has moved one name of a cached file with hard links", async (t) => {
+    const team = await startTeam(t);
+    const install = "mkdir -p deps/a; echo 1 >deps/a/f; cp -al deps/a deps/b; cp -al deps/a deps/c; sleep 0.1";
+    const steps = [
+      { cache: { key: "deps", paths: ["deps"] }, run: install },
+      { run: "mv deps/a dist" },
+      ASK,
+      { run: "test deps/b/f -ef deps/c/f -a ! -e deps/a; cmp dist/f deps/b/f" },
+    ];
+
+    await team.assertEnds(await moved(team, steps), "completed");
+  });
+
   test("has no verdict if its cache is gone, and a retry begins anew", async (t) => {
     const team = await startTeam(t);
     const install = { id: "install", cache: { key: "deps", paths: ["deps"] }, run: "mkdir -p deps; echo 1 >deps/lib; sleep 0.1" };

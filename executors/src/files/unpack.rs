@@ -2,9 +2,10 @@
 //! that share a workspace never read a partial file.
 
 use std::cell::Cell;
+use std::collections::HashMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::{File, Permissions};
-use std::io::{self, ErrorKind, Read};
+use std::io::{self, ErrorKind, Read, Seek};
 use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
@@ -111,13 +112,33 @@ pub(crate) fn unpack_exactly(
 
 /// Unpacks a cache as a layer of a stored folder.
 pub(crate) fn unpack_cache_without(
-    input: impl Read,
+    mut input: impl Read + Seek,
     target: File,
     cache: &Restoring,
     is_skipped: &dyn Fn(&Path) -> bool,
 ) -> io::Result<()> {
-    let cursor = Cursor { is_exact: true, ..Cursor::new(target, cache.before) };
+    let renamed = remaining_names(&mut input, is_skipped)?;
+    input.rewind()?;
+    let cursor = Cursor { is_exact: true, renamed, ..Cursor::new(target, cache.before) };
     write_with(cursor, input, u64::MAX, Some(cache), is_skipped).map(drop)
+}
+
+/// The content of a file is stored under its first name. If that is skipped, one of its hard links must get it.
+fn remaining_names(
+    input: impl Read,
+    is_skipped: &dyn Fn(&Path) -> bool,
+) -> io::Result<HashMap<PathBuf, PathBuf>> {
+    let mut renamed = HashMap::new();
+    for_each_entry(input, u64::MAX, |path, entry| {
+        if entry.header().entry_type().is_hard_link() && !is_skipped(path) {
+            let first = first_path(entry)?;
+            if is_skipped(&first) {
+                renamed.entry(first).or_insert_with(|| path.to_owned());
+            }
+        }
+        io::copy(entry, &mut io::sink()).map(drop)
+    })?;
+    Ok(renamed)
 }
 
 /// Unpacks an artifact, and gives no file a time before `floor`.
@@ -148,7 +169,9 @@ fn write_with(
     is_skipped: &dyn Fn(&Path) -> bool,
 ) -> io::Result<Unpacked> {
     let (times, mut index) = (cache.and_then(|cache| cache.times.as_ref()), 0);
+    let renamed = std::mem::take(&mut cursor.renamed);
     let entries = for_each_entry(input, bytes_max, |path, entry| {
+        let path = renamed.get(path).map_or(path, PathBuf::as_path);
         let time = times.map(|times| times.get(index)).transpose()?;
         index += 1;
         if is_skipped(path) {
@@ -159,7 +182,7 @@ fn write_with(
             if cache.is_some_and(|cache| cache.kept.contains(&first)) {
                 return Err(io::Error::other(LinkToSource(first)));
             }
-            cursor.hard_link(&first, path)?;
+            cursor.hard_link(renamed.get(&first).unwrap_or(&first), path)?;
         } else {
             cursor.write(path, entry, time)?;
         }
@@ -283,6 +306,8 @@ struct Cursor {
     has_written: bool,
     /// Whether symbolic links get their times, and folders keep theirs when an entry is added.
     is_exact: bool,
+    /// The files that are written under another path than the archive's.
+    renamed: HashMap<PathBuf, PathBuf>,
 }
 
 struct OpenFolder {
@@ -308,7 +333,16 @@ impl Attributes {
 impl Cursor {
     fn new(target: File, before: Option<SystemTime>) -> Self {
         let (floor, replaced) = (SystemTime::UNIX_EPOCH, PathSample::default());
-        Self { target, before, floor, open: Vec::new(), replaced, has_written: false, is_exact: false }
+        Self {
+            target,
+            before,
+            floor,
+            open: Vec::new(),
+            replaced,
+            has_written: false,
+            is_exact: false,
+            renamed: HashMap::new(),
+        }
     }
 
     fn write(
