@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::StoredFolder;
 use super::archive::{check_size, open_root, read_number, remove};
 use super::caches::{self, CachedFiles, OmittedCache};
-use crate::files::{Listing, empty_folder, open_inside, unpack_exactly};
+use crate::files::{Listing, PathSample, empty_folder, open_inside, unpack_exactly};
 use crate::job::{HOME_MARK, restore_temp_folder, temp_folder_of, temp_path_of};
 use crate::toolchains::{COPIES, SANDBOXED, changed_copies, installed};
 
@@ -72,6 +72,38 @@ pub(super) struct JobHead {
     areas: Vec<Area>,
     /// The private files that mark restored caches, and a home of the job.
     marks: Vec<String>,
+    /// A sample of the entries whose owner or special bits a restore loses.
+    inexact: Option<String>,
+}
+
+impl JobHead {
+    /// Says how the job differs in the `folder` into which it was restored.
+    pub(super) fn warnings(&self, folder: &StoredFolder) -> Vec<String> {
+        let moved = |what: &str, old: &Path, new: &Path, advice: &str| {
+            let (old, new) = (old.display(), new.display());
+            format!(
+                "{what} has moved from {old} to {new}, so files and outputs that name the old path are wrong. \
+                 Give all workers the same {advice}, or use a `sandbox` or an `image`"
+            )
+        };
+        let mut warnings = Vec::new();
+        if self.temp.is_some() && self.root != folder.root {
+            warnings.push(moved("the job", &self.root, &folder.root, "`--workspaces`"));
+        }
+        if self.areas.contains(&Area::Temp)
+            && let (Some(old), Some(new)) = (&self.temp, temp_path_of(&folder.private))
+            && *old != new
+        {
+            warnings.push(moved("the job's temporary folder", old, &new, "`TMPDIR`"));
+        }
+        warnings.extend(self.inexact.as_ref().map(|paths| {
+            format!(
+                "a seal holds no owners and no setuid, setgid or sticky bits, so these have changed for {paths}. \
+                 Set them in the step that needs them"
+            )
+        }));
+        warnings
+    }
 }
 
 /// A job's parts, listed for a link.
@@ -82,9 +114,10 @@ pub(super) struct ListedJob {
 }
 
 impl ListedJob {
-    /// `cached` has seen the entries of the job's folder.
+    /// `work` lists the job's folder, and `cached` has seen its entries.
     pub(super) fn of(
         folder: &StoredFolder,
+        work: &Listing,
         mut cached: CachedFiles,
         is_cancelled: &dyn Fn() -> bool,
     ) -> io::Result<Self> {
@@ -122,8 +155,16 @@ impl ListedJob {
         let mut marks = Vec::from_iter(names.filter(|name| is_carried_mark(name)));
         marks.sort_unstable();
         let (caches, temp) = (cached.omitted(), temp_path_of(&folder.private));
-        let head =
-            JobHead { root: folder.root.clone(), temp, tools, cache_count: caches.len(), areas, marks };
+        let inexact = inexact_entries(work, temp.is_some());
+        let head = JobHead {
+            root: folder.root.clone(),
+            temp,
+            tools,
+            cache_count: caches.len(),
+            areas,
+            marks,
+            inexact,
+        };
         Ok(Self { head, caches, listings })
     }
 
@@ -212,6 +253,17 @@ impl StoredJob {
         }
         Ok(())
     }
+}
+
+/// Containers leave files of other users as a rule, so owners count only in a job with unconfined steps.
+fn inexact_entries(work: &Listing, counts_owners: bool) -> Option<String> {
+    let (user, mut sample) = (rustix::process::geteuid().as_raw(), PathSample::default());
+    for (path, entry) in &work.entries {
+        if entry.has_special_bits || (counts_owners && entry.owner != user) {
+            sample.add(path);
+        }
+    }
+    sample.text()
 }
 
 fn is_carried_mark(name: &str) -> bool {

@@ -79,8 +79,10 @@ pub(super) fn pack_folder(
     if is_sealed {
         listing.make_exact();
     }
-    let (job, own_bytes) =
-        (is_sealed.then(|| ListedJob::of(folder, cached, is_cancelled)).transpose()?, listing.bytes());
+    let (job, own_bytes) = (
+        is_sealed.then(|| ListedJob::of(folder, &listing, cached, is_cancelled)).transpose()?,
+        listing.bytes(),
+    );
     let (origin, outdated) = omitted.map(|omitted| (omitted.origin, omitted.outdated)).unzip();
     let (base, base_list) = chain.base()?.unzip();
     let packed_bytes =

@@ -79,7 +79,8 @@ async fn fill(
     for cache in linked.job.iter().flat_map(|job| &job.caches) {
         archives.push(download(ctx, &cache.origin.file, &private).await.map_err(cache_lost)?);
     }
-    let seen = linked.job.as_ref().filter(|job| job.head.temp.is_some()).map(|job| job.head.root.clone());
+    let head = linked.job.as_ref().map(|job| job.head.clone());
+    let seen = head.as_ref().filter(|head| head.temp.is_some()).map(|head| head.root.clone());
     drop(empty);
     workspaces.claim_path(&order.id, seen.as_deref()).map_err(files_failed)?;
     let mut order = order.clone();
@@ -105,15 +106,8 @@ async fn fill(
     };
     until_dropped(adopt).await.ok();
     log(ctx, format!("Restored the folder from its seal in {:.2} s", began.elapsed().as_secs_f64()));
-    if let Some(old) = seen.filter(|old| old != workspace.path()) {
-        let (old, new) = (old.display(), workspace.path().display());
-        log(
-            ctx,
-            format!(
-                "Warning: the job has moved from {old} to {new}, so files and outputs that name the old path are wrong. \
-                 Give all workers the same `--workspaces`, or use a `sandbox` or an `image`"
-            ),
-        );
+    for warning in head.map(|head| head.warnings(&folder)).unwrap_or_default() {
+        log(ctx, format!("Warning: {warning}"));
     }
     Ok(workspace)
 }

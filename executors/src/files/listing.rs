@@ -35,6 +35,9 @@ pub(crate) struct Listed {
     pub(crate) kind: EntryType,
     pub(crate) bytes: u64,
     pub(crate) inode: u64,
+    /// The setuid and setgid bits of a file, or the sticky bit of a folder. No archive holds them.
+    pub(crate) has_special_bits: bool,
+    pub(crate) owner: u32,
     /// The time of the last change to content or attributes. A program cannot set it.
     pub(crate) changed_at: SystemTime,
     pub(crate) modified_at: SystemTime,
@@ -175,6 +178,8 @@ impl Listed {
             kind,
             bytes: if kind.is_file() { stat.st_size.unsigned_abs() } else { 0 },
             inode: stat.st_ino,
+            has_special_bits: stat.st_mode & (if kind.is_dir() { 0o1000 } else { 0o6000 }) != 0,
+            owner: stat.st_uid,
             changed_at,
             modified_at: SystemTime::UNIX_EPOCH
                 + Duration::new(

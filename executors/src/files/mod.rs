@@ -57,7 +57,7 @@ pub(crate) struct PathSample {
 }
 
 impl PathSample {
-    fn add(&mut self, path: &Path) {
+    pub(crate) fn add(&mut self, path: &Path) {
         self.others += u64::from(self.first.is_some());
         self.first.get_or_insert_with(|| path.to_owned());
     }
