@@ -286,3 +286,25 @@ def test_a_wrapped_failure_still_ends_the_task_with_its_code():
 
     with pytest.raises(StepError, match="BROKEN: work#0"):
         start(wraps).result()
+
+
+class EmptyReportError(Exception):
+    def __len__(self):
+        return 0
+
+
+def raise_empty():
+    raise EmptyReportError
+
+
+async def raises_empty(_):
+    raise_empty()
+
+
+@pytest.mark.parametrize(
+    "body",
+    [raises_empty, lambda flow: flow.all("one", raises_empty), lambda flow: flow.step("a", raise_empty, retries=0)],
+    ids=["function", "branch", "step"],
+)
+def test_an_exception_that_is_false_is_no_success(body):
+    assert start(body).status == "failed"

@@ -243,7 +243,7 @@ class FunctionRun:
             self._auditor.check_divergence(error)
             self.status, self._ending = "paused" if self._journal.stopping is None else "cancelled", ending
             return
-        self._ending = ending if error else self._output(ending.value)
+        self._ending = self._output(ending.value) if error is None else ending
         # A replay does not get as far as these errors.
         is_full = getattr(error, "code", None) == "JOURNAL_FULL"
         is_from_engine = is_full or isinstance(error, MisuseError) or _lacks_verdict(error)
@@ -251,7 +251,7 @@ class FunctionRun:
             await self._auditor.check_ending(ending)
         self._journal.waits.clear()
         is_stopping = self._journal.stopping is not None
-        self.status = ("cancelled" if is_stopping else "failed") if self._ending.error else "completed"
+        self.status = "completed" if self._ending.error is None else "cancelled" if is_stopping else "failed"
 
     def _output(self, value: Any) -> Ending:
         try:

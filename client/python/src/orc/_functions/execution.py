@@ -78,7 +78,7 @@ async def execute(body: Body, payload: Any, host: Host, journal_length: int) -> 
     while True:
         execution = Execution(host, journal, unreached)
         ending = await execution.run(body, journal.restart.get("value") if journal.restart else payload)
-        if ending.error:
+        if ending.error is not None:
             found = find_task_error(ending.error)
             raise RecordedError(found) if isinstance(found, StepError) else ending.error
         if execution.is_scouting:

@@ -124,6 +124,6 @@ class _Fork:
             self.parent.last_number = max(self.parent.last_number, branch.last_number)
             self.parent.has_thrown |= branch.has_thrown
         for branch in branches:
-            if branch.error:
+            if branch.error is not None:
                 raise branch.error
         return [branch.value for branch in branches]

@@ -112,7 +112,7 @@ async def _in_thread(branch: Branch, step: Step) -> Any:
     except asyncio.CancelledError:
         running.add_done_callback(lambda _: _close(running.result()[0]))
         raise
-    if error:
+    if error is not None:
         raise error
     return value
 

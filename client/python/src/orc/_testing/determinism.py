@@ -74,7 +74,7 @@ class Auditor:
     def _describe(self, ending: Ending | None) -> str:
         if ending is None:
             return "made a further call"
-        if ending.error:
+        if ending.error is not None:
             return f"raised {getattr(find_task_error(ending.error), 'code', type(ending.error).__name__)}"
         return f"returned {json.dumps(json.loads(json_bytes(ending.value, self._encoder)), sort_keys=True)}"
 

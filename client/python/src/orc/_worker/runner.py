@@ -118,7 +118,7 @@ def outcome(running: asyncio.Future[Outcome]) -> Outcome:
     if running.cancelled():
         return crashed(asyncio.CancelledError())
     error = running.exception()
-    return crashed(error) if error else running.result()
+    return running.result() if error is None else crashed(error)
 
 
 def _record_end(context: Context | None) -> None:
