@@ -5,6 +5,8 @@ import contextlib
 import gc
 import itertools
 import weakref
+from dataclasses import dataclass
+from typing import Union
 
 import pytest
 from test_flow import fail, nothing, start, trail
@@ -173,6 +175,34 @@ def test_a_result_of_another_type_pauses_the_run_and_stays_recorded():
     assert (run.status, trail(run)) == ("paused", ["count#0 completed"])
     with pytest.raises(TaskError, match="count#0 has a result that does not fit its return type"):
         run.result()
+
+
+@dataclass
+class Approved:
+    reason: str
+
+
+@dataclass
+class Rejected:
+    reason: str
+
+
+@dataclass
+class Review:
+    verdicts: dict[str, list[Union[Approved, Rejected]]]
+
+
+def test_a_result_does_not_come_back_as_another_member_of_its_union():
+    def judge(verdict) -> Union[Approved, Rejected]:
+        return verdict
+
+    def review(verdict) -> Review:
+        return Review({"ada": [verdict]})
+
+    assert start(lambda flow: flow.step("a", judge, Approved("fine"))).result() == {"reason": "fine"}
+    for work in (judge, review):
+        with pytest.raises(StepError, match=r"INVALID_OUTPUT: a#0: .* Rejected would be read as Approved"):
+            start(lambda flow, work=work: flow.step("a", work, Rejected("unsafe"))).result()
 
 
 # The code lets a cancellation of asyncio pass.

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import contextvars
 import inspect
+import json
 import traceback
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, fields, is_dataclass
+from enum import Enum
 from typing import Any
 
 from .._errors import UsageError
 from .._values import json_bytes
 from .._worker.failures import TaskError, crashed, error_body, find_task_error, no_verdict
-from .._worker.signatures import is_async, result_converter
+from .._worker.signatures import is_async, result_converter, unchanged
 from .branch import Branch, Fields, UnfitResultError
 from .entries import failure
 
@@ -41,7 +44,7 @@ async def run_step(branch: Branch, key: str, step: Step) -> Any:
         if step.has_effects:
             await branch.write({**head, "state": "started"})
         if not step.has_effects or branch.execution.journal.latest[key]["state"] == "started":
-            await branch.write({**head, **await _outcome(branch, key, step)})
+            await branch.write({**head, **await _outcome(branch, key, step, convert)})
 
     if not callable(step.function):
         await branch.refuse(f"{key} needs a function and then its arguments, not {type(step.function).__name__}")
@@ -59,7 +62,7 @@ async def run_step(branch: Branch, key: str, step: Step) -> Any:
         await branch.halt()
 
 
-async def _outcome(branch: Branch, key: str, step: Step) -> Fields:
+async def _outcome(branch: Branch, key: str, step: Step, convert: Callable[[Any], Any]) -> Fields:
     host, attempt = branch.execution.host, 0
     while True:
         try:
@@ -77,9 +80,36 @@ async def _outcome(branch: Branch, key: str, step: Step) -> Fields:
         await branch.raise_if_stopped()
         attempt += 1
     try:
-        return {"state": "completed", "value": json_bytes(value, host.encoder)}
+        encoded = json_bytes(value, host.encoder)
     except UsageError as error:
         return failure("INVALID_OUTPUT", f"the result of the step: {error.detail}")
+    # A result that does not fit its type at all is recorded, and pauses the run.
+    with contextlib.suppress(ValueError, TypeError, RecursionError):
+        if convert is not unchanged and (mix := next(_mixups(value, convert(json.loads(encoded))), None)):
+            remedy = "give each class of a union a field with its own `Literal`, and enums distinct values"
+            return failure("INVALID_OUTPUT", f"the result of the step: {mix}: {remedy}")
+    return {"state": "completed", "value": encoded}
+
+
+def _mixups(returned: Any, read: Any) -> Iterator[str]:
+    """JSON has no class names, so the members of a union that have the same form cannot be told apart."""
+    if _is_instance_of_own_class(returned) and _is_instance_of_own_class(read):
+        kind = getattr(read, "__pydantic_generic_metadata__", {}).get("origin") or type(read)
+        if not isinstance(returned, kind):
+            yield f"{type(returned).__name__} would be read as {type(read).__name__}"
+        names = [field.name for field in fields(read)] if is_dataclass(read) else getattr(kind, "model_fields", ())
+        for name in names:
+            yield from _mixups(getattr(returned, name, None), getattr(read, name, None))
+    elif isinstance(returned, Mapping) and isinstance(read, Mapping):
+        for key in returned.keys() & read.keys():
+            yield from _mixups(returned[key], read[key])
+    elif isinstance(returned, (list, tuple)) and isinstance(read, (list, tuple)):
+        for pair in zip(returned, read):
+            yield from _mixups(*pair)
+
+
+def _is_instance_of_own_class(value: Any) -> bool:
+    return isinstance(value, Enum) or is_dataclass(value) or hasattr(value, "model_dump")
 
 
 async def _call(branch: Branch, key: str, step: Step) -> Any:

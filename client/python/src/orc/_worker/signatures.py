@@ -91,9 +91,9 @@ def result_converter(function: Callable[..., Any]) -> Callable[[Any], Any]:
     if not inspect.isfunction(function):
         # A class and a built-in function declare no return type.
         call = None if isinstance(function, type) else type(function).__call__
-        return result_converter(getattr(function, "__wrapped__", call)) if inspect.isfunction(call) else _unchanged
+        return result_converter(getattr(function, "__wrapped__", call)) if inspect.isfunction(call) else unchanged
     if function.__name__ == "<lambda>":
-        return _unchanged
+        return unchanged
     if function not in _result_converters:
         _result_converters[function] = _build_result_converter(function)
     return _result_converters[function]
@@ -104,10 +104,11 @@ def _build_result_converter(function: Callable[..., Any]) -> Callable[[Any], Any
         annotation = evaluate(function, _signature(function).return_annotation)
         if typing.get_origin(annotation) in (abc.Awaitable, abc.Coroutine):
             annotation = typing.get_args(annotation)[-1]
-        return _unchanged if isinstance(annotation, typing.TypeVar) else strict_converter(annotation, "result")
+        return unchanged if isinstance(annotation, typing.TypeVar) else strict_converter(annotation, "result")
     except (NameError, TypeError) as error:
         raise TypeError(f"{error}{advice(error)}") from error
 
 
-def _unchanged(value: Any) -> Any:
+def unchanged(value: Any) -> Any:
+    """The converter of a step without a return type."""
     return value
