@@ -11,9 +11,9 @@ from typing import Union
 import pytest
 from test_flow import fail, nothing, start, trail
 
-from orc import StepError, TaskError
+from orc import StepError, TaskError, function
 from orc._functions import branch, execution
-from orc.testing import NondeterminismError
+from orc.testing import FunctionRun, NondeterminismError
 
 # The code is deterministic.
 
@@ -338,3 +338,25 @@ async def raises_empty(_):
 )
 def test_an_exception_that_is_false_is_no_success(body):
     assert start(body).status == "failed"
+
+
+# The code may change the values that it gets.
+
+
+def test_a_retry_that_scouts_does_not_change_the_input_or_a_result_twice():
+    errors = [TaskError("BROKEN", "once")]
+
+    def pay():
+        if errors:
+            raise errors.pop()
+
+    @function("tested")
+    async def tested(input, flow):
+        input["log"].append("begun")
+        (numbers := await flow.step("list", lambda: [1])).append(2)
+        await flow.map("each", range(3), lambda inner, _: inner.step("pay", pay, effects=True), limit=1)
+        return [input["log"], numbers]
+
+    run = FunctionRun(tested, {"log": []})
+    run.retry()
+    assert run.result() == [["begun"], [1, 2]]

@@ -4,7 +4,7 @@ import { sleep } from '../time.js';
 import { nextTurn } from '../worker/turns.js';
 import { KEY_BYTES_MAX } from './entries.js';
 import { prefixOf, segmentOf } from './keys.js';
-import { exceeds, finalError, misuse, StepError } from './values.js';
+import { copied, exceeds, finalError, misuse, StepError } from './values.js';
 
 /** @import { EntryKind, JournalEntry, NewEntry } from './entries.js' */
 /** @import { Execution } from './execution.js' */
@@ -191,7 +191,7 @@ export class Branch {
     if (entry.earlier && (state === 'failed' || state === 'cancelled')) this.execution.keptFailures.push(key);
     if (state === 'cancelled')
       throw new StepError(key, { message: 'cancelled', ...error, code: 'CANCELLED' });
-    if (state === 'completed' || state === 'timedOut') return entry;
+    if (state === 'completed' || state === 'timedOut') return { ...entry, value: copied(entry.value) };
     throw new StepError(key, error ?? { code: 'INTERNAL', message: `${key} has the state ${state}` });
   }
 

@@ -36,7 +36,7 @@ import { Flow } from './flow.js';
 import { Journal } from './journal.js';
 import { Meter } from './meter.js';
 import { Unreached } from './unreached.js';
-import { StepError } from './values.js';
+import { copied, StepError } from './values.js';
 
 /** @import { AssignedTask, TaskContext } from '../worker/attempt.js' */
 /** @import { Result } from './branch.js' */
@@ -155,7 +155,7 @@ export class Execution {
   async run(body) {
     const { context, task } = this.host;
     const forget = onAbort(context.signal, () => this.abort(context.signal.reason));
-    const input = this.journal.restart ? (this.journal.restart.value ?? null) : task.payload;
+    const input = copied(this.journal.restart ? (this.journal.restart.value ?? null) : task.payload);
     this.#root.run((branch) => body(input, new Flow(branch))).then((result) => this.#endWith(result));
     const ending = await this.#ending.promise;
     forget();

@@ -48,6 +48,14 @@ export function throughJson(value, subject, { code = 'INVALID_PAYLOAD', isStored
 }
 
 /**
+ * The function may change a value, and the execution after scouting needs it as it was recorded.
+ * @param {any} value
+ */
+export function copied(value) {
+  return typeof value === 'object' ? JSON.parse(JSON.stringify(value)) : value;
+}
+
+/**
  * @param {unknown} duration Milliseconds, or text such as `1h30m`.
  * @param {string} subject
  */

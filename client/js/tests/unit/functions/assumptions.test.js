@@ -159,3 +159,22 @@ describe('an invalid argument or result throws, and names its step', BOUNDED, ()
     await assert.rejects(withFlow({}, one), { code: 'USAGE' });
   });
 });
+
+describe('a function may change the values that it gets', BOUNDED, () => {
+  it('a retry that scouts does not change the input or a result twice', async () => {
+    let count = 0;
+    const pay = () => assert.ok(count++);
+    const body = async ({ log }, flow) => {
+      log.push('begun');
+      const numbers = await flow.step('list', () => [1]);
+      numbers.push(2);
+      const options = { concurrency: 1 };
+      await flow.map('each', [0, 1, 2], (branch) => branch.step('pay', pay, { effects: true }), options);
+      return [log, numbers];
+    };
+    const test = testOf(body, {}, { input: { log: [] } });
+    await assert.rejects(test.result(), { code: 'HANDLER_ERROR' });
+    test.retry();
+    assert.deepEqual(await test.result(), [['begun'], [1, 2]]);
+  });
+});

@@ -11,7 +11,7 @@ from .._core.nodes import logger
 from .._errors import UsageError
 from .._values import json_bytes
 from .._worker.failures import SuspendedError, TaskError
-from .entries import ESCAPES, KEY_BYTES_MAX, Entry, StepError, digest, encode_entry, error_of, failure
+from .entries import ESCAPES, KEY_BYTES_MAX, Entry, StepError, copied, digest, encode_entry, error_of, failure
 
 if TYPE_CHECKING:
     from .execution import Execution
@@ -289,7 +289,7 @@ class Branch:
                 self.execution.kept_failures.append(entry["key"])
             self.has_thrown |= entry["state"] == "cancelled"
             raise error_of(entry)
-        return entry
+        return {**entry, "value": copied(entry.get("value"))}
 
     async def wait_for_permission(self, key: str, *, is_guarded: bool = False) -> None:
         """Returns if a call may begin new work. Guarded work is what older code could not ignore after a rollback."""

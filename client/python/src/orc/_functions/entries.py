@@ -49,6 +49,11 @@ def error_of(entry: Entry) -> StepError:
     return kind(error.get("code", "CANCELLED"), error.get("message", "the run was cancelled"), entry["key"])
 
 
+def copied(value: Any) -> Any:
+    """The function may change a value, and the execution after scouting needs it as it was recorded."""
+    return json.loads(json.dumps(value)) if isinstance(value, (dict, list)) else value
+
+
 def failure(code: str, message: str) -> dict[str, Any]:
     """Returns the fields of a `failed` entry."""
     return {"state": "failed", "error": {"code": code, "message": message, "retryable": False}}

@@ -39,7 +39,7 @@ from typing import Any
 from .._worker.failures import PARKED, SuspendedError, TaskError, find_task_error, no_verdict
 from . import branch as branches
 from .branch import Branch, DivergedError, Queued
-from .entries import WRITE_BYTES_MAX, WRITE_ENTRIES_MAX, Entry, StepError
+from .entries import WRITE_BYTES_MAX, WRITE_ENTRIES_MAX, Entry, StepError, copied
 from .flow import Flow
 from .host import Host, Page
 from .journal import Journal
@@ -77,7 +77,7 @@ async def execute(body: Body, payload: Any, host: Host, journal_length: int) -> 
     unreached = Unreached(journal)
     while True:
         execution = Execution(host, journal, unreached)
-        ending = await execution.run(body, journal.restart.get("value") if journal.restart else payload)
+        ending = await execution.run(body, copied(journal.restart.get("value") if journal.restart else payload))
         if ending.error is not None:
             found = find_task_error(ending.error)
             raise RecordedError(found) if isinstance(found, StepError) else ending.error
