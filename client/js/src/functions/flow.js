@@ -5,7 +5,7 @@ import { never } from './branch.js';
 import { digestOf } from './digest.js';
 import { runAll, runRace } from './forks.js';
 import { runStep } from './step.js';
-import { millisOf, misuse, throughJson } from './values.js';
+import { checked, millisOf, misuse, throughJson } from './values.js';
 
 /** @import { Duration } from '../client/wire.js' */
 /** @import { AssignedTask, TaskContext } from '../worker/attempt.js' */
@@ -109,7 +109,8 @@ export class Flow {
    * @param {KeyOption} [options]
    * @returns {Promise<Values<All>>}
    */
-  async all(name, branches, { key } = {}) {
+  async all(name, branches, options = {}) {
+    const { key } = checked(name, options);
     const codes = codesOf(name, branches);
     const values = await runAll(this.#branch, { name, key, codes }, codes.length);
     const named = () => Object.fromEntries(Object.keys(branches).map((field, at) => [field, values[at]]));
@@ -125,7 +126,8 @@ export class Flow {
    * @param {KeyOption & { concurrency?: number }} [options] By default, all branches run at once.
    * @returns {Promise<Awaited<Value>[]>}
    */
-  async map(name, items, body, { key, concurrency = Number.POSITIVE_INFINITY } = {}) {
+  async map(name, items, body, options = {}) {
+    const { key, concurrency = Number.POSITIVE_INFINITY } = checked(name, options, ['key', 'concurrency']);
     if (typeof items?.[Symbol.iterator] !== 'function' || typeof body !== 'function')
       throw misuse(`${name} needs a list and a function, as in \`flow.map(name, items, body)\``);
     if (!(concurrency >= 1))
@@ -146,7 +148,8 @@ export class Flow {
    * @param {KeyOption} [options]
    * @returns {Promise<Winner<All>>}
    */
-  async race(name, branches, { key } = {}) {
+  async race(name, branches, options = {}) {
+    const { key } = checked(name, options);
     const codes = codesOf(name, branches);
     if (codes.length === 0) throw misuse(`the race ${name} needs at least one branch`);
     const { position, value } = await runRace(this.#branch, { name, key, codes });
@@ -161,7 +164,8 @@ export class Flow {
    * @param {KeyOption} [options]
    * @returns {Promise<void>}
    */
-  async sleep(name, duration, { key } = {}) {
+  async sleep(name, duration, options = {}) {
+    const { key } = checked(name, options);
     const millis = millisOf(duration, `the duration in \`flow.sleep(${JSON.stringify(name)}, duration)\``);
     await this.#branch.record({ name, kind: 'sleep', key }, (write) =>
       write({ state: 'waiting', duration: millis }),
@@ -189,7 +193,8 @@ export class Flow {
    * @param {KeyOption & { timeout?: Duration }} [options]
    * @returns {Promise<{ data: any } | undefined>}
    */
-  async signal(name, { key, timeout } = {}) {
+  async signal(name, options = {}) {
+    const { key, timeout } = checked(name, options, ['key', 'timeout']);
     const duration =
       timeout === undefined ? undefined : millisOf(timeout, `the timeout of the signal ${name}`);
     const entry = await this.#branch.record({ name, kind: 'signal', key }, (write) =>
@@ -209,7 +214,8 @@ export class Flow {
    * @param {KeyOption} [options]
    * @returns {Promise<Output>}
    */
-  async call(name, input = {}, { key } = {}) {
+  async call(name, input = {}, options = {}) {
+    const { key } = checked(name, options);
     const value = throughJson(input, `the input of the call ${name}`, { isStored: true });
     if (kindOf(value) !== 'Object') throw misuse(`the input of the call ${name} must be an object`);
     const entry = await this.#branch.record({ name, kind: 'call', key, digest: digestOf(value) }, (write) =>
@@ -243,7 +249,8 @@ export class Flow {
    * @param {KeyOption} [options]
    * @returns {Promise<void>}
    */
-  spend(usd, { key } = {}) {
+  async spend(usd, options = {}) {
+    const { key } = checked('spend', options);
     return this.#branch.execution.meter.spend(this.#branch, usd, key);
   }
 

@@ -4,7 +4,7 @@ import { isTaskError } from '../errors.js';
 import { describeFailure } from '../worker/protocol.js';
 import { traceOf } from '../worker/text.js';
 import { digestOf } from './digest.js';
-import { millisOf, misuse, throughJson } from './values.js';
+import { checked, millisOf, misuse, throughJson } from './values.js';
 
 /** @import { RetryPolicy } from '../client/wire.js' */
 /** @import { Branch, Writer } from './branch.js' */
@@ -18,6 +18,8 @@ import { millisOf, misuse, throughJson } from './values.js';
  */
 
 /** @typedef {ReturnType<typeof policyOf>} Policy */
+
+const POLICY_FIELDS = ['limit', 'delay', 'backoff', 'maxDelay', 'jitter', 'on', 'nonRetryable'];
 
 /**
  * @param {Branch} branch
@@ -80,7 +82,8 @@ async function attemptAll(branch, key, work, policy) {
  * @param {StepOptions} options
  */
 function policyOf(name, { retry = {}, effects }) {
-  const given = typeof retry === 'object' ? retry : { limit: retry };
+  const given =
+    typeof retry === 'object' ? checked(`\`retry\` of ${name}`, retry, POLICY_FIELDS) : { limit: retry };
   const { limit = effects ? 1 : 3, backoff = 2, jitter = true, on, nonRetryable } = given;
   if (!(limit >= 1)) throw misuse(`the step ${name} has ${limit} attempts, but needs at least 1`);
   const delay = millisOf(given.delay ?? 1000, `the delay of ${name}`);

@@ -1,7 +1,7 @@
 // Checks and converts what a function passes to its `Flow`. Each error names the step.
 
 import { messageOf, TaskError } from '../errors.js';
-import { writeJson } from '../json.js';
+import { kindOf, writeJson } from '../json.js';
 import { VALUE_BYTES_MAX } from './entries.js';
 
 /**
@@ -69,6 +69,21 @@ export function millisOf(duration, subject) {
   }
   const shown = typeof duration === 'string' ? JSON.stringify(duration) : String(duration);
   throw misuse(`${subject} is ${shown}, but must be milliseconds, or text such as "30s" or "7d"`);
+}
+
+/**
+ * Refuses an unknown option, which might have been meant as a limit.
+ * @template {object} Options
+ * @param {string} subject
+ * @param {Options} options
+ * @param {string[]} known
+ */
+export function checked(subject, options, known = ['key']) {
+  if (kindOf(options) !== 'Object')
+    throw misuse(`the options of ${subject} must be an object with ${known.join(', ')}`);
+  const unknown = Object.keys(options).find((field) => !known.includes(field));
+  if (unknown) throw misuse(`${subject} has no option \`${unknown}\`: use ${known.join(', ')}`);
+  return options;
 }
 
 /** @param {string} text */
