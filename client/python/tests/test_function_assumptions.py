@@ -360,3 +360,31 @@ def test_a_retry_that_scouts_does_not_change_the_input_or_a_result_twice():
     run = FunctionRun(tested, {"log": []})
     run.retry()
     assert run.result() == [["begun"], [1, 2]]
+
+
+# Only a crash interrupts a step with effects.
+
+
+def busy_once():
+    errors = [TaskError("BUSY", "later", wait="time")]
+
+    async def busy():
+        await asyncio.sleep(0.02)
+        if errors:
+            raise errors.pop()
+
+    return busy
+
+
+async def unfit() -> int:
+    await asyncio.sleep(0.02)
+    return "seven"
+
+
+@pytest.mark.parametrize(("other", "status"), [(busy_once(), "completed"), (unfit, "paused")])
+def test_a_pause_in_one_branch_does_not_interrupt_the_effects_of_another(other, status):
+    def pay(flow):
+        return flow.step("pay", asyncio.sleep, 0.2, effects=True)
+
+    run = start(lambda flow: flow.all("both", pay, lambda inner: inner.step("other", other)), quick=True)
+    assert (run.status, "both#0/0/pay#0 completed" in trail(run)) == (status, True)

@@ -35,6 +35,8 @@ export class Branch {
   lastResult = 0;
   /** Set when a race is about to stop this branch. */
   isLosing = false;
+  /** How many of its steps with effects have begun, and have no recorded result yet. */
+  effectCount = 0;
   /** @type {Branch | undefined} */
   #parent;
   /** @type {Set<Branch>} */
@@ -143,7 +145,7 @@ export class Branch {
     const position = isKeyed ? undefined : this.#countedCount++;
     if (!this.isStopped && !isScouting) host.observe?.({ prefix: this.prefix, key, kind, digest, position });
     this.#check(key, call, entry);
-    if (this.isStopped) return never();
+    if (this.isStopped || this.execution.suspension) return never();
     if (entry) this.execution.unreached.reach(entry);
     this.#open.set(key, isKeyed);
     this.#update();
@@ -332,7 +334,7 @@ export class Branch {
       await this.outlastDoubts();
       await this.beforeWork();
     }
-    if (execution.isDry) return never();
+    if (execution.isDry || execution.suspension) return never();
     const write = this.#writer(key, call, unreached.begunAfter(key));
     if (journal.stopping === undefined || this.hasThrown || call.ignoresStop) return begin(write, key);
     return write({ state: 'cancelled', error: { code: 'CANCELLED', message: journal.stopping } });

@@ -8,6 +8,7 @@
 //   working   A branch is busy. If another one waits, a poll watches the journal for the end of that wait.
 //   resting   No branch is busy. With a long journal, one poll waits for news, because a replay would cost more.
 //   scouting  `scout` has lifted the limits of the maps. The branches replay, and the function is executed again.
+//   leaving   `suspend` has been called. No call begins, and it is over when the steps with effects are recorded.
 //   over      It has an outcome. The function has returned, thrown or restarted, or the engine has stopped it.
 //
 // Invariants:
@@ -122,6 +123,8 @@ export class Execution {
   limits = new Set();
   /** Whether branches have begun before their turn. */
   isScouting = false;
+  /** How the execution ends as soon as no step with effects runs. @type {Outcome | undefined} */
+  suspension;
   #root = new Branch(this);
   #life = new AbortController();
   /** @type {PromiseWithResolvers<Ending>} */
@@ -183,13 +186,26 @@ export class Execution {
   }
 
   /**
+   * Ends the attempt of a function that continues later. An interrupted step with effects would then fail it.
+   * @param {Outcome} outcome
+   */
+  suspend(outcome) {
+    this.suspension ??= outcome;
+    if (!this.busy.values().some((branch) => branch.effectCount > 0)) this.end(this.suspension);
+    return never();
+  }
+
+  /**
    * Pauses the run.
    * @param {Doubt} doubt
    */
   diverge(doubt) {
     const { key, reason, remedy } = this.unreached.earliest(doubt);
-    this.end({ type: 'diverged', key, message: `${key} ${reason}: ${remedy}, and resume the run` });
-    return never();
+    return this.suspend({
+      type: 'diverged',
+      key,
+      message: `${key} ${reason}: ${remedy}, and resume the run`,
+    });
   }
 
   /** Must be called before an unreached claim pauses the run. Returns whether later branches may reach it. */
@@ -206,7 +222,7 @@ export class Execution {
 
   /** Called after each change of `busy`. */
   scheduleReview() {
-    if (this.#isReviewDue || (this.busy.size > 0 && this.waits.size === 0)) return;
+    if (this.#isReviewDue || (this.busy.size > 0 && this.waits.size === 0 && !this.suspension)) return;
     this.#isReviewDue = true;
     defer(() => {
       this.#isReviewDue = false;
@@ -229,6 +245,7 @@ export class Execution {
 
   /** @param {Result} result */
   #endWith(result) {
+    if (this.suspension) return this.end(this.suspension);
     if (this.isScouting) return this.end({ type: 'scouted' });
     if (result.type === 'threw') return this.end({ type: 'threw', error: this.#explain(result.error) });
     const lost = this.unreached.lostSignal({ isFinal: true });
@@ -255,6 +272,7 @@ export class Execution {
   }
 
   async #review() {
+    if (this.suspension) return void this.suspend(this.suspension);
     if (this.busy.size > 0) return this.#watch();
     if (this.#isLingering) return;
     const time = this.#lingerTime();

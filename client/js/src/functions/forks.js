@@ -86,6 +86,7 @@ async function decide(parent, key, codes) {
   // The results that have already arrived may end further branches.
   for (const branch of branches) branch.isLosing = true;
   await parent.work(nextTurn());
+  if (parent.execution.suspension) return never();
 
   const rank = (/** @type {number} */ position) => branches[position].lastResult;
   ended.sort((one, other) => rank(one.position) - rank(other.position) || one.position - other.position);

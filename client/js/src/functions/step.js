@@ -1,6 +1,6 @@
 // Runs the function of a step with its retries, and records how it has ended.
 
-import { isTaskError } from '../errors.js';
+import { findTaskError, isTaskError, noVerdictOf } from '../errors.js';
 import { describeFailure } from '../worker/protocol.js';
 import { traceOf } from '../worker/text.js';
 import { digestOf } from './digest.js';
@@ -40,11 +40,13 @@ export async function runStep(branch, { name, work, args }, options) {
     hasEffects: options.effects,
   });
   const entry = await branch.record(call, async (write, key) => {
-    if (options.effects) {
-      const started = await write({ state: 'started' });
-      if (started.state !== 'started') return started;
-    }
-    return write(await attemptAll(branch, key, async () => work(...args), policy));
+    const run = async () => write(await attemptAll(branch, key, async () => work(...args), policy));
+    if (!options.effects) return run();
+    branch.effectCount++;
+    const started = await write({ state: 'started' });
+    const ended = started.state === 'started' ? await run() : started;
+    branch.effectCount--;
+    return ended;
   });
   return entry.value ?? null;
 }
@@ -70,6 +72,8 @@ async function attemptAll(branch, key, work, policy) {
       const isPlain = isTaskError(thrown) && thrown.cause === undefined;
       const text = isPlain ? `${error.code}: ${error.message}` : traceOf(thrown);
       host.context.log(`${key} failed in attempt ${attempt}: ${text}`);
+      if (!policy.hasEffects && Object.values(noVerdictOf(findTaskError(thrown))).some(Boolean))
+        return branch.execution.suspend({ type: 'aborted', error: thrown });
       if (attempt >= policy.limit || !error.retryable || !policy.allows(error.code))
         return { state: 'failed', error };
       await branch.work(host.pause(retryAfter ?? policy.pauseAfter(attempt), branch.abortSignal));
@@ -90,6 +94,7 @@ function policyOf(name, { retry = {}, effects }) {
   const delayMax = millisOf(given.maxDelay ?? Math.max(delay, 60_000), `the \`maxDelay\` of ${name}`);
   return {
     limit,
+    hasEffects: Boolean(effects),
     allows: (/** @type {string} */ code) => (on?.includes(code) ?? true) && !nonRetryable?.includes(code),
     pauseAfter: (/** @type {number} */ attempt) =>
       Math.min(delay * backoff ** (attempt - 1), delayMax) * (jitter ? 0.5 + Math.random() / 2 : 1),

@@ -1,6 +1,6 @@
 // Runs one durable function in a test: without a cluster, and with a clock that skips.
 
-import { usage } from '../../errors.js';
+import { findTaskError, noVerdictOf, usage } from '../../errors.js';
 import { describeFailure } from '../../worker/protocol.js';
 import { logText } from '../../worker/text.js';
 import { nextTurn } from '../../worker/turns.js';
@@ -66,6 +66,8 @@ export class FunctionTest {
   /** @type {any} */
   #output;
   #seen = 0;
+  /** How often an attempt may still end without a verdict. */
+  #excuseCount = 20;
   #isWriting = false;
   #graceEnd = Number.POSITIVE_INFINITY;
 
@@ -244,6 +246,8 @@ export class FunctionTest {
   /** @param {Outcome} outcome */
   #apply(outcome) {
     const { stopping } = this.#journal;
+    const noVerdict = noVerdictOf(outcome.type === 'aborted' ? findTaskError(outcome.error) : undefined);
+    if ((noVerdict.wait === 'time' || noVerdict.unfit) && this.#excuseCount-- > 0) return;
     if (outcome.type === 'returned') this.#end('completed');
     else if (outcome.type === 'parked') [this.status, this.#seen] = ['waiting', outcome.seen];
     else if (outcome.type === 'diverged')

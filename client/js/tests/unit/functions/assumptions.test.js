@@ -166,6 +166,25 @@ describe('an invalid argument or result throws, and names its step', BOUNDED, ()
   });
 });
 
+describe('only a crash interrupts a step with effects', BOUNDED, () => {
+  it('a divergence in one branch does not interrupt the effects of another', async () => {
+    const version = (amount) => (_, flow) =>
+      flow.all('both', [
+        (branch) => branch.signal('go').then(() => branch.step('pay', () => sleep(100), { effects: true })),
+        async (branch) => {
+          if (amount > 1) await branch.step('added', () => sleep(30));
+          await branch.step('quote', one, [amount]);
+        },
+      ]);
+    const test = testOf(version(1));
+    await test.run();
+    test.deploy(defineFunction('test', version(2)));
+    test.signal('go');
+    await test.run();
+    assert.deepEqual([test.status, linesOf(test).at(-1)], ['paused', 'both#0/0/pay#0 completed']);
+  });
+});
+
 describe('a function may change the values that it gets', BOUNDED, () => {
   it('a retry that scouts does not change the input or a result twice', async () => {
     let count = 0;

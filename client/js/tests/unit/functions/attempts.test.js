@@ -5,9 +5,10 @@ import { once } from 'node:events';
 import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MemoryJournal } from '../../../src/functions/testing/memory-journal.js';
-import { OrcError, withFlow } from '../../../src/orchestrator/index.js';
+import { OrcError, TaskError, withFlow } from '../../../src/orchestrator/index.js';
 import { Attempt } from '../../../src/worker/attempt.js';
 import { Outlet } from '../../../src/worker/outlet.js';
+import { linesOf } from '../../support/functions.js';
 import { BOUNDED, eventually } from '../../support/waiting.js';
 
 const one = () => 1;
@@ -114,6 +115,19 @@ describe('a function in an attempt', BOUNDED, () => {
     const sleeping = start(t, (flow) => many(flow, 150).then(() => flow.sleep('nap', '1h')));
     for (const { result } of [waiting, sleeping]) assert.equal((await result).seen, 151);
     assert.ok(!sleeping.requests.some(({ wait }) => wait));
+  });
+
+  it('a busy service is not recorded, and does not interrupt the effects of another branch', async (t) => {
+    const busy = () => sleep(20).then(() => Promise.reject(new TaskError('BUSY', 'later', { wait: 'time' })));
+    const { result, journal } = start(t, (flow) =>
+      flow.all('both', [
+        (branch) =>
+          branch.step('pay', () => sleep(100), { effects: true }).then(() => branch.step('next', one)),
+        (branch) => branch.step('busy', busy, { retry: 1 }),
+      ]),
+    );
+    assert.equal((await result).wait, 'time');
+    assert.deepEqual(linesOf(journal), ['both#0/0/pay#0 started', 'both#0/0/pay#0 completed']);
   });
 
   it('a handler gets one flow', async (t) => {

@@ -59,6 +59,7 @@ class Queued(NamedTuple):
     key: str
     encoded: bytes
     winner: int | None
+    begins_effects: bool
 
 
 @dataclass
@@ -299,6 +300,8 @@ class Branch:
             await self.raise_if_stopped()
         if is_guarded:
             await self._outlast_doubts()
+        if self.execution.suspension is not None:
+            await self.suspend(self.execution.suspension)
         while self.execution.host.is_dry or self.execution.is_scouting or any(race.is_closing for race in self.races):
             await self._wait_for_entry(key)
 
@@ -327,7 +330,7 @@ class Branch:
     async def write(self, fields: Fields, winner: int | None = None) -> None:
         """Returns when the journal has the entry."""
         await self.raise_if_stopped()
-        self.execution.enqueue(Queued(self, fields["key"], encode_entry(fields), winner))
+        self.execution.enqueue(Queued(self, fields["key"], encode_entry(fields), winner, fields["state"] == "started"))
         await self.execution.gate(fields["key"])
         await self.raise_if_stopped()
 
@@ -401,10 +404,16 @@ class Branch:
 
     async def _diverge_if(self, doubt: Doubt | None) -> None:
         if doubt:
-            self.execution.diverge(self.execution.unreached.earliest(doubt))
-            await self.halt()
+            first = self.execution.unreached.earliest(doubt)
+            await self.suspend(DivergedError(first.key, first.reason, first.remedy))
 
     async def diverge(self, key: str, reason: str) -> NoReturn:
         """Pauses the run."""
-        self.execution.fail(DivergedError(key, reason))
+        await self.suspend(DivergedError(key, reason))
+
+    async def suspend(self, error: TaskError) -> NoReturn:
+        """Holds the branch, and ends the attempt when no step with effects runs."""
+        self.execution.suspend(error)
+        if not self.is_stopped:
+            await self.execution.has_ended.wait()
         await self.halt()

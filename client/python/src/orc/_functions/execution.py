@@ -8,6 +8,7 @@ its result from the cluster's answer. One writer sends the queue. `Execution.run
     active   a branch has work that is no wait  reads the journal meanwhile, if another branch waits
     idle     all branches wait                  lingers for as long as the host says, and then parks
     scouting `scout` has lifted the limits      lets the branches replay, and then executes the function again
+    leaving  `suspend` has been called          begins nothing, and ends when the steps with effects are recorded
     ended    `end` has been called              cancels the branches, and returns or raises the ending
 
 Invariants:
@@ -116,6 +117,7 @@ class Execution:
         has_explicit_keys: Whether calls may overlap.
         limits: For each open fork, a function that begins its branches up to the last with claims, if any.
         is_scouting: Whether branches have begun before their turn.
+        suspension: Why the attempt ends as soon as no step with effects runs.
         kept_failures: The keys of the failures of an earlier run that the function has read.
     """
 
@@ -130,6 +132,8 @@ class Execution:
         self.has_explicit_keys = False
         self.limits: dict[str, Callable[[], bool]] = {}
         self.is_scouting = False
+        self.suspension: TaskError | None = None
+        self.has_ended = asyncio.Event()
         self.kept_failures: list[str] = []
         self.thread_permits = asyncio.Semaphore(THREADS_MAX)
         self.blocking_steps: set[asyncio.Future[Any]] = set()
@@ -138,6 +142,8 @@ class Execution:
         self._tasks: set[asyncio.Task[None]] = set()
         self._queue: deque[Queued] = deque()
         self._writer: asyncio.Task[None] | None = None
+        # The open steps whose `started` entry was sent.
+        self._effects: set[str] = set()
         # The calls that the next entry with their key resumes.
         self._gates: dict[str, asyncio.Future[None]] = {}
         self._changed: asyncio.Future[None] = self.loop.create_future()
@@ -173,7 +179,9 @@ class Execution:
         return self._ending
 
     def _end_with(self, root: Branch) -> None:
-        if self.is_scouting:
+        if self.suspension is not None:
+            self.fail(self.suspension)
+        elif self.is_scouting:
             self.end(Ending())
         elif root.error is not None:
             self.fail(self._explain(root.error))
@@ -199,7 +207,12 @@ class Execution:
 
     async def _supervise(self) -> None:
         self._changed = self.loop.create_future()
-        if self._is_idle():
+        if self.suspension is not None:
+            if self._effects:
+                await self._changed
+            else:
+                self.fail(self.suspension)
+        elif self._is_idle():
             await self.settle(QUIET_TURNS_WITH_KEYS if self.has_explicit_keys else QUIET_TURNS)
             if not self._changed.done() and (linger := self._linger()):
                 await self._listen(linger, self.host.leaving)
@@ -280,6 +293,7 @@ class Execution:
         """Stops all branches, unless the execution has ended already."""
         if self._ending is None:
             self._ending = ending
+            self.has_ended.set()
             self._root.stop()
             if self._writer:
                 self._writer.cancel()
@@ -289,9 +303,17 @@ class Execution:
         """Ends the attempt with an error that the function does not see."""
         self.end(Ending(error=error))
 
+    def suspend(self, error: TaskError) -> None:
+        """Like `fail`, for a function that continues later. An interrupted step with effects would then fail it."""
+        if self.suspension is None:
+            self.suspension = error
+        if not self._effects:
+            self.fail(self.suspension)
+        self.notify()
+
     def diverge(self, doubt: Doubt) -> None:
         """Pauses the run."""
-        self.fail(DivergedError(doubt.key, doubt.reason, doubt.remedy))
+        self.suspend(DivergedError(doubt.key, doubt.reason, doubt.remedy))
 
     def gate(self, key: str) -> asyncio.Future[None]:
         """Returns a future that is done when the journal has a new entry with this key."""
@@ -301,6 +323,9 @@ class Execution:
     def forget(self, key: str) -> None:
         """Cancels the gate of a call that is over."""
         self.waits.pop(key, None)
+        self._effects.discard(key)
+        if self.suspension is not None:
+            self.notify()
         if gate := self._gates.pop(key, None):
             gate.cancel()
 
@@ -326,7 +351,10 @@ class Execution:
         batch: list[Queued] = []
         size = 0
         while self._queue and len(batch) < WRITE_ENTRIES_MAX and size < BATCH_BYTES_MAX:
-            if not (queued := self._queue.popleft()).branch.is_stopped:
+            queued = self._queue.popleft()
+            if not queued.branch.is_stopped and (self.suspension is None or queued.key in self._effects):
+                if queued.begins_effects:
+                    self._effects.add(queued.key)
                 batch.append(queued)
                 size += len(queued.encoded)
         return batch

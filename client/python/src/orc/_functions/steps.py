@@ -58,8 +58,7 @@ async def run_step(branch: Branch, key: str, step: Step) -> Any:
     try:
         return convert(entry.get("value"))
     except (ValueError, TypeError, RecursionError) as error:
-        branch.execution.fail(UnfitResultError(key, f"has a result that does not fit its return type ({error})"))
-        await branch.halt()
+        await branch.suspend(UnfitResultError(key, f"has a result that does not fit its return type ({error})"))
 
 
 async def _outcome(branch: Branch, key: str, step: Step, convert: Callable[[Any], Any]) -> Fields:
@@ -71,7 +70,7 @@ async def _outcome(branch: Branch, key: str, step: Step, convert: Callable[[Any]
         except Exception as raised:
             error = _failure(branch, key, raised)
         if any(no_verdict(error).values()) and not step.has_effects:
-            branch.execution.fail(error)
+            await branch.suspend(error)
         await branch.raise_if_stopped()
         if attempt >= step.retries or not error.retryable:
             return failure(error.code, error_body(error)["message"])
