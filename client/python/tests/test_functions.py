@@ -363,3 +363,24 @@ def test_a_handler_that_records_nothing_opens_no_channel(orc, name, monkeypatch)
 
     with Worker([idle]):
         assert orc.runs.start(idle.definition).result(PATIENCE) == {"ok": True}
+
+
+def test_a_deployment_interrupts_no_step_with_effects(orc, name):
+    paid, is_replaced = [], threading.Event()
+
+    async def pay(number):
+        paid.append(number)
+        await asyncio.sleep(0 if is_replaced.is_set() else 0.3)
+
+    @function(name, retries=0)
+    async def payroll(_, flow):
+        for number in range(30):
+            await flow.step("pay", pay, number, effects=True)
+
+    with Worker([payroll], drain_timeout=5):
+        run = orc.runs.start(payroll.definition)
+        until(lambda: paid)
+    is_replaced.set()
+    with Worker([payroll]):
+        run.result(PATIENCE)
+    assert paid == list(range(30))

@@ -57,6 +57,7 @@ import { copied, StepError } from './values.js';
  * @property {(delay: number, signal: AbortSignal) => Promise<void>} pause Between the attempts of a step.
  * @property {() => number} now The time of the cluster.
  * @property {AbortSignal} draining Once it aborts, a function that only waits parks at once.
+ * @property {() => boolean} [isLeaving] Whether steps with effects should be left to another worker.
  * @property {boolean} [isDry] A call without a recorded result blocks. Nothing is executed or written.
  * @property {(call: ObservedCall) => void} [observe]
  * @property {() => Promise<void>} [pace] Resolves when a call with an explicit key may go on.
@@ -193,6 +194,17 @@ export class Execution {
     this.suspension ??= outcome;
     if (!this.busy.values().some((branch) => branch.effectCount > 0)) this.end(this.suspension);
     return never();
+  }
+
+  /**
+   * The ending that leaves the next step with effects to another worker, if this one drains.
+   * @returns {Outcome | undefined}
+   */
+  handover() {
+    const { seen, inherited, stopping } = this.journal;
+    // A task that parks before the end of its journal returns to its queue at once.
+    const mayLeave = this.host.isLeaving?.() && stopping === undefined && seen > inherited;
+    return mayLeave ? { type: 'parked', seen: inherited } : undefined;
   }
 
   /**

@@ -96,6 +96,8 @@ function hostOf(context, { client, ref }, { task, hasEntries, outlet, restartClo
     pause: sleep,
     now: () => Date.now() + outlet.clockOffset,
     draining: outlet.drain.signal,
+    // A task without a run cannot park.
+    isLeaving: () => outlet.drain.signal.aborted && Boolean(task.runId),
   };
 }
 

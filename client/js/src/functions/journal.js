@@ -25,6 +25,8 @@ const BATCH_BYTES_MAX = WRITE_BYTES_MAX - 128 * 1024;
 export class Journal {
   /** The number of the last entry that was read. */
   seen = 0;
+  /** The number of the last entry when the attempt began. */
+  inherited = 0;
   /** The number of entries since the last restart. */
   size = 0;
   /** The entry with which the journal begins, if it is a restart. @type {JournalEntry | undefined} */
@@ -59,6 +61,7 @@ export class Journal {
   /** Reads the whole journal, and forgets the entries that a retry of the run does again. */
   async load() {
     const earlier = (await this.#sync({ after: 0 }, this.#signal)).filter((entry) => entry.earlier);
+    this.inherited = this.seen;
     const isRepeated = repeatedAfterRetry(earlier);
     for (const entry of earlier)
       if (this.last(entry.key) === entry && isRepeated(entry)) this.#lastByKey.delete(entry.key);

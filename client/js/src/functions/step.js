@@ -42,6 +42,8 @@ export async function runStep(branch, { name, work, args }, options) {
   const entry = await branch.record(call, async (write, key) => {
     const run = async () => write(await attemptAll(branch, key, async () => work(...args), policy));
     if (!options.effects) return run();
+    const handover = branch.execution.handover();
+    if (handover) return branch.execution.suspend(handover);
     branch.effectCount++;
     const started = await write({ state: 'started' });
     const ended = started.state === 'started' ? await run() : started;

@@ -257,6 +257,23 @@ describe('functions on a node', BOUNDED, () => {
     assert.deepEqual([costUsd, steps[0].error?.code], [1.1, 'BUDGET_EXCEEDED']);
   });
 
+  it('a deployment interrupts no step with effects', async (t) => {
+    const [paid, all] = [[], [...Array(30).keys()]];
+    let pause = 300;
+    const pay = (number) => new Promise((resolve) => setTimeout(resolve, pause, paid.push(number)));
+    const payroll = defineFunction('payroll', async (_, flow) => {
+      for (const number of all) await flow.step('pay', pay, [number], { effects: true });
+    });
+    const old = await serve(t, payroll, { drainTimeout: 5000 });
+    const id = await start(payroll, {});
+    await eventually(() => paid.length > 0);
+    await old.stop();
+    pause = 0;
+    await serve(t, payroll);
+    await outputsOf(id);
+    assert.deepEqual(paid, all);
+  });
+
   it('each step restarts the time limit', async (t) => {
     const pause = () => new Promise((resolve) => setTimeout(resolve, 500));
     const body = async (_, flow) => {

@@ -31,7 +31,7 @@ function start(t, body, { intercept = (_, send) => send(), timeout = 600_000, ha
       return intercept(request, () => journal.sync(request, signal));
     },
   };
-  const order = { taskId: 'task', token: 1, deadline: Date.now() + timeout };
+  const order = { taskId: 'task', runId: 'run', token: 1, deadline: Date.now() + timeout };
   const attempt = new Attempt(outlet, order, 60_000);
   t.after(() => attempt.forget());
   const note = (error) => caught.push(error);
@@ -128,6 +128,15 @@ describe('a function in an attempt', BOUNDED, () => {
     );
     assert.equal((await result).wait, 'time');
     assert.deepEqual(linesOf(journal), ['both#0/0/pay#0 started', 'both#0/0/pay#0 completed']);
+  });
+
+  it('a drain parks it before its next step with effects', async (t) => {
+    const { result, outlet, journal } = start(t, async (flow) => {
+      await flow.step('pay', () => outlet.drain.abort(), { effects: true });
+      await flow.step('pay', one, { effects: true });
+    });
+    const { wait, seen } = await result;
+    assert.deepEqual([wait, seen, linesOf(journal)], ['journal', 0, ['pay#0 started', 'pay#0 completed']]);
   });
 
   it('a handler gets one flow', async (t) => {

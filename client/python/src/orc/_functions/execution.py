@@ -75,6 +75,7 @@ async def execute(body: Body, payload: Any, host: Host, journal_length: int) -> 
         journal_length, journal.stopping = max(journal_length, page["length"]), page.get("stopping")
         for entry in page["entries"]:
             journal.add(entry)
+    journal.inherited = journal.read
     unreached = Unreached(journal)
     while True:
         execution = Execution(host, journal, unreached)
@@ -310,6 +311,15 @@ class Execution:
         if not self._effects:
             self.fail(self.suspension)
         self.notify()
+
+    def handover(self) -> SuspendedError | None:
+        """Returns the ending that leaves the next step with effects to another worker, if this one drains."""
+        host, journal = self.host, self.journal
+        if not (host.leaving and host.leaving.is_set() and host.context.run_id) or journal.stopping is not None:
+            return None
+        # A task that parks before the end of its journal returns to its queue at once.
+        parked = SuspendedError(PARKED, "the function's worker drains", wait="journal", seen=journal.inherited)
+        return parked if journal.read > journal.inherited else None
 
     def diverge(self, doubt: Doubt) -> None:
         """Pauses the run."""

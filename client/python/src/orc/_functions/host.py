@@ -22,7 +22,7 @@ class Host(ABC):
     is_dry = False
     """Whether the function only replays, and each call without a result waits forever."""
     leaving: asyncio.Event | None = None
-    """Once this is set, no function lingers."""
+    """Once this is set, no function lingers, and steps with effects are left to another worker."""
 
     def __init__(self, context: Context, encoder: Encoder, threads: Threads) -> None:
         self.context = context

@@ -15,6 +15,7 @@ class Journal:
 
     Attributes:
         read: The number of the last entry.
+        inherited: The number of the last entry when the attempt began.
         entry_count: How many entries a replay has to read.
         restart: The entry with which the journal begins, if the function has restarted.
         stopping: Why the function should clean up and end.
@@ -23,6 +24,7 @@ class Journal:
 
     def __init__(self) -> None:
         self.read = 0
+        self.inherited = 0
         self.stopping: str | None = None
         self._begin(None)
 

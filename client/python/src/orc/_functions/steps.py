@@ -42,6 +42,8 @@ async def run_step(branch: Branch, key: str, step: Step) -> Any:
 
     async def begin(head: Fields) -> None:
         if step.has_effects:
+            if handover := branch.execution.handover():
+                await branch.suspend(handover)
             await branch.write({**head, "state": "started"})
         if not step.has_effects or branch.execution.journal.latest[key]["state"] == "started":
             await branch.write({**head, **await _outcome(branch, key, step, convert)})
