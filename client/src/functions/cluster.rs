@@ -16,18 +16,27 @@ use crate::{Error, TaskCtx, TaskError, TaskHandler, backoff};
 pub(crate) struct FunctionHandler {
     body: Body,
     is_draining: watch::Receiver<bool>,
+    is_leaving: watch::Receiver<bool>,
 }
 
 impl FunctionHandler {
-    pub(crate) fn new(function: &Untyped, is_draining: watch::Receiver<bool>) -> Self {
-        Self { body: function.body.clone(), is_draining }
+    pub(crate) fn new(
+        function: &Untyped,
+        is_draining: watch::Receiver<bool>,
+        is_leaving: watch::Receiver<bool>,
+    ) -> Self {
+        Self { body: function.body.clone(), is_draining, is_leaving }
     }
 }
 
 impl TaskHandler for FunctionHandler {
     fn run(&self, ctx: TaskCtx, payload: Raw) -> BoxFuture<'static, Result<Raw, TaskError>> {
         let body = self.body.clone();
-        let host = Box::new(Cluster { ctx: ctx.clone(), is_draining: self.is_draining.clone() });
+        let host = Box::new(Cluster {
+            ctx: ctx.clone(),
+            is_draining: self.is_draining.clone(),
+            is_leaving: self.is_leaving.clone(),
+        });
         Box::pin(async move {
             match execute(&body, host, ctx.clone(), payload, ctx.journal_length()).await {
                 Exit::Returned(result) => result,
@@ -51,6 +60,7 @@ impl TaskHandler for FunctionHandler {
 struct Cluster {
     ctx: TaskCtx,
     is_draining: watch::Receiver<bool>,
+    is_leaving: watch::Receiver<bool>,
 }
 
 impl Host for Cluster {
@@ -81,6 +91,11 @@ impl Host for Cluster {
                 () = self.ctx.cancelled() => {}
             }
         }))
+    }
+
+    /// A task without a run cannot park.
+    fn is_leaving(&self) -> bool {
+        *self.is_leaving.borrow() && self.ctx.run_id().is_some()
     }
 }
 

@@ -63,6 +63,11 @@ pub(super) trait Host: Send + Sync {
     /// Returns once a function that only waits should give up its slot at once.
     fn slot_needed(&self) -> BoxFuture<'_, ()>;
 
+    /// Whether steps with effects should be left to another worker.
+    fn is_leaving(&self) -> bool {
+        false
+    }
+
     /// Whether the function may only replay. Each branch is held at its first unrecorded call.
     fn is_read_only(&self) -> bool {
         false
@@ -106,6 +111,16 @@ pub(super) struct Engine {
     pub(super) replay: Mutex<Replay>,
     /// What other attempts have spent, in millionths of a dollar.
     pub(super) spent_before: OnceCell<u64>,
+}
+
+impl Engine {
+    /// The exit that leaves the next step with effects to another worker, if this one drains. A task that parks before
+    /// the end of its journal returns to its queue at once.
+    pub(super) fn handover(&self) -> Option<Exit> {
+        let (seen, replay) = (self.ctx.journal_length(), self.replay.lock());
+        let may_leave = self.host.is_leaving() && replay.stopping.is_none() && replay.read > seen;
+        may_leave.then_some(Exit::Parked { seen })
+    }
 }
 
 /// Executes one attempt. `length` is the journal's length in the order.

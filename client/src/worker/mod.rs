@@ -119,6 +119,8 @@ pub struct Worker {
     fault: watch::Receiver<Option<String>>,
     /// Tells functions that only wait to give up their slots.
     is_draining: watch::Sender<bool>,
+    /// Tells functions that the drain has a time limit, which could interrupt a step with effects.
+    is_leaving: watch::Sender<bool>,
     on_connected: Box<dyn Fn(&str) + Send + Sync>,
 }
 
@@ -144,6 +146,7 @@ impl Worker {
             takes_one_job: false,
             fault: watch::channel(None).1,
             is_draining: watch::Sender::new(false),
+            is_leaving: watch::Sender::new(false),
             on_connected: Box::new(|_| {}),
         }
     }
@@ -259,7 +262,11 @@ impl Worker {
 
     /// Registers a [durable function](crate::functions) as the handler of the action with its name.
     pub fn function<In, Out>(self, function: &Function<In, Out>) -> Self {
-        let handler = FunctionHandler::new(function.untyped(), self.is_draining.subscribe());
+        let handler = FunctionHandler::new(
+            function.untyped(),
+            self.is_draining.subscribe(),
+            self.is_leaving.subscribe(),
+        );
         self.handler(&function.untyped().name, Arc::new(handler))
     }
 

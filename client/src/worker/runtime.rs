@@ -328,6 +328,7 @@ impl Runtime {
     fn begin_drain(&mut self) {
         self.drain_until = Some(Instant::now() + self.worker.drain_timeout);
         self.worker.is_draining.send_replace(true);
+        self.worker.is_leaving.send_replace(true);
     }
 
     fn retire(&mut self) {

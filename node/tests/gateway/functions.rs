@@ -269,6 +269,32 @@ async fn changed_code_is_found_by_the_check_and_pauses_the_run() {
 }
 
 #[tokio::test]
+async fn a_deployment_interrupts_no_step_with_effects() {
+    let (orc, done) = (client().await, Done::default());
+    let payroll = |pause: Duration| {
+        let steps = done.clone();
+        Function::new("fn-deployed", async move |flow: &mut Flow, (): ()| {
+            let pay = async |work| {
+                tokio::time::sleep(pause).await;
+                steps.add(work).await
+            };
+            let mut count = 0;
+            for _ in 0..30 {
+                count = flow.step("pay", "pay", pay).effects().await?;
+            }
+            Ok(count)
+        })
+    };
+    let (slow, quick) = (payroll(Duration::from_millis(300)), payroll(Duration::ZERO));
+    let worker = Worker::new(orc.clone()).drain_timeout(Duration::from_secs(5)).function(&slow).start();
+    let run = start(&orc, &slow).await;
+    until(|| async { (!done.list().is_empty()).then_some(()) }).await;
+    worker.stop().await.expect("the worker drains");
+    let _worker = serve(&orc, &quick);
+    assert_eq!(output(&run).await, 30);
+}
+
+#[tokio::test]
 async fn a_long_journal_is_read_in_pages_and_a_draining_worker_parks_it() {
     let orc = client().await;
     let function = Function::new("fn-long", async |flow: &mut Flow, (): ()| {
