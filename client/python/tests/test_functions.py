@@ -384,3 +384,12 @@ def test_a_deployment_interrupts_no_step_with_effects(orc, name):
     with Worker([payroll]):
         run.result(PATIENCE)
     assert paid == list(range(30))
+
+
+def test_a_function_does_not_wait_for_a_signal_that_cannot_be_sent(orc, name):
+    @function(name)
+    async def waits(_, flow):
+        await flow.signal("s" * 129)
+
+    with Worker([waits]), pytest.raises(NotCompletedError, match="at most 128 bytes"):
+        orc.runs.start(waits.definition).result(PATIENCE)

@@ -195,11 +195,15 @@ pub async fn signal(gateway: Arc<Gateway>, call: Call) -> Answered {
     gateway.control_run(&call, Command::SignalRun { run, name, data }).await
 }
 
+pub(crate) const SIGNAL_NAME_BYTES_MAX: usize = 128;
+
 /// Checks the name in the path of a call, and the data of its signal.
 fn signal_of(call: &Call, data: Option<&Raw>) -> Result<(Text, Json), Refusal> {
     let name = call.param("name")?;
-    if name.len() > 128 {
-        return Err(Refusal::bad_request("a signal's name has at most 128 bytes"));
+    if name.len() > SIGNAL_NAME_BYTES_MAX {
+        return Err(Refusal::bad_request(format!(
+            "a signal's name has at most {SIGNAL_NAME_BYTES_MAX} bytes"
+        )));
     }
     Ok((name.into(), within(data.map_or("null", |data| data.get()), "a signal's data")?))
 }

@@ -24,6 +24,7 @@ use crate::{
         reply::{Answered, Reply},
     },
     render,
+    runs::SIGNAL_NAME_BYTES_MAX,
 };
 
 const PAGE_ENTRIES_MAX: usize = 1_000;
@@ -228,6 +229,12 @@ fn content_of(given: &wire::NewEntry, redaction: &mut Redaction<'_>) -> Result<N
             ))
         }
         (Kind::Sleep, State::Waiting) => NewEntry::Sleep(duration.ok_or(Unfit::Malformed)?),
+        (Kind::Signal, State::Waiting)
+            if given.name.as_ref().is_some_and(|name| name.len() > SIGNAL_NAME_BYTES_MAX) =>
+        {
+            let why = format!("a signal's name has at most {SIGNAL_NAME_BYTES_MAX} bytes: shorten it");
+            return Err(Unfit::Content(codes::INVALID_PAYLOAD, why));
+        }
         (Kind::Signal, State::Waiting) => NewEntry::Signal { name: name()?, timeout: duration },
         (Kind::Call, State::Waiting) => NewEntry::Call { name: name()?, input: value_of(given, redaction)? },
         (Kind::Ask, State::Waiting) => {
