@@ -54,7 +54,7 @@ impl CommitStatus {
 pub struct WorkflowRun {
     /// Groups its jobs. Later runs have greater numbers.
     pub suite: u64,
-    /// The name of the file without its folder, such as `ci.yml`.
+    /// The path below the folder of workflows, such as `ci.yml`.
     pub file: String,
     /// As in the file, such as `pull_request`.
     pub event: String,
@@ -68,6 +68,12 @@ pub struct WorkflowRun {
 }
 
 impl WorkflowRun {
+    /// The [`file`](WorkflowRun::file) of the workflow at `path`. Gitea also runs the files of subfolders.
+    #[must_use]
+    pub fn file_at(path: &str) -> &str {
+        path.split_once("/workflows/").map_or(path, |(_, file)| file)
+    }
+
     /// The branch of a fork may have the same name, but it starts no push in this repository.
     #[must_use]
     pub fn is_push_to(&self, branch: &str) -> bool {

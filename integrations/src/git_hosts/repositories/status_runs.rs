@@ -112,7 +112,7 @@ fn file_by_name(workflows: &[Value], status: &str) -> Option<String> {
     };
     let mut fitting = workflows.iter().filter(fits);
     let only = fitting.next().filter(|_| fitting.next().is_none())?;
-    Some(only["path"].as_str()?.rsplit('/').next()?.to_owned())
+    Some(WorkflowRun::file_at(only["path"].as_str()?).to_owned())
 }
 
 #[cfg(test)]

@@ -159,7 +159,7 @@ fn workflow_run(answer: &Value) -> Result<Option<WorkflowRun>, Malformed> {
     let path = path.split('@').next().unwrap_or_default();
     Ok(check_suite_id.or_else(|| run_in_link(&html_url)).map(|suite| WorkflowRun {
         suite,
-        file: first_line(path.rsplit('/').next().unwrap_or_default()),
+        file: first_line(WorkflowRun::file_at(path)),
         event: event_in_file(&event),
         branch: head_branch,
         state: state_of(&word),

@@ -6,7 +6,7 @@ pub(super) mod formalities;
 pub(super) mod verdicts;
 
 use futures::future::try_join_all;
-use orc_internal::git_host::{GitHosts, HostError, HostKind, Remote};
+use orc_internal::git_host::{GitHosts, HostError, HostKind, Remote, WorkflowRun};
 use orc_workflow::definition::repository::{HOST_FOLDERS, HostFile, is_host_workflow_path};
 
 use super::intake::files::off_thread;
@@ -49,6 +49,12 @@ impl HostCi<'_> {
         for folder in folders {
             paths.extend(self.hosts.files(self.remote, tip, folder).await?);
         }
+        if self.remote.kind == HostKind::Gitea {
+            // This list also has the files of subfolders.
+            paths.extend(self.hosts.active_workflows(self.remote).await?);
+            paths.sort();
+            paths.dedup();
+        }
         paths.retain(|path| is_host_workflow_path(path));
         self.read(tip, &paths).await
     }
@@ -69,7 +75,7 @@ impl HostCi<'_> {
     }
 }
 
-/// The runs of a workflow name it without its folder.
+/// The name that a workflow has in its runs.
 pub(super) fn file_name(path: &str) -> &str {
-    path.rsplit('/').next().unwrap_or_default()
+    WorkflowRun::file_at(path)
 }

@@ -46,11 +46,10 @@ pub struct HostTriggers {
     pub recurring: Vec<&'static str>,
 }
 
-/// Whether a path names a YAML file directly in one of [`HOST_FOLDERS`].
+/// Whether a path names a YAML file below one of [`HOST_FOLDERS`].
 pub fn is_host_workflow_path(path: &str) -> bool {
-    path.rsplit_once('/').is_some_and(|(folder, name)| {
-        HOST_FOLDERS.contains(&folder) && [".yaml", ".yml"].iter().any(|ending| name.ends_with(ending))
-    })
+    HOST_FOLDERS.iter().any(|folder| path.strip_prefix(*folder).is_some_and(|rest| rest.starts_with('/')))
+        && [".yaml", ".yml"].iter().any(|ending| path.ends_with(ending))
 }
 
 impl HostFile {

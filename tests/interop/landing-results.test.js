@@ -1,0 +1,56 @@
+// Results and workflows of the host's own CI that are easy to miss or to confuse: on a real Gitea with Actions, and on
+// the double of GitHub.
+
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+
+import { MERGE, shareGitea } from "./changes/hosts.js";
+import { CI, LAND, WITH_SECRET, connectGitHub, propose, until, workflow } from "./changes/landings.js";
+import { scope, startCluster } from "./cluster.js";
+import { startRunner } from "./gitea/runner.js";
+
+const file = scope();
+let cluster, connect;
+
+before(async () => {
+  [cluster, connect] = await Promise.all([startCluster(file, { access: true }), shareGitea(file, { hasActions: true })]);
+  cluster.start(file, ["worker", "--allow=repo,run", "--slots=16", "--agent=sh=sh"], { ORC_TOKEN: await cluster.token("worker") });
+});
+after(() => file.close());
+
+/** A person's pull request on Gitea. `land` gives the command, and returns the first answer. */
+async function offer(t, files, { account, message } = {}) {
+  const host = await connect(t, cluster, { ".orc/land.yaml": LAND, ".orc/merge.yaml": MERGE, ...files }, account);
+  const { repository } = host;
+  const runner = await startRunner(repository);
+  const sha = await repository.push({ "src/a": "" }, { branch: "topic", message });
+  const number = await repository.pullRequest("topic");
+  const answer = async () => (await host.comments(number)).find(({ body }) => /waits, because|not merged|Merged as/.test(body))?.body;
+  const job = () => until("Gitea has a job", runner.take);
+  return {
+    ...{ host, sha, number, runner },
+    /** The next two jobs, in the order of their runs. */
+    jobs: async () => [await job(), await job()].sort((one, other) => one.context.run_number - other.context.run_number),
+    land: () => host.say(number, "ann", "/orc merge").then(() => until("the command has an answer", answer)),
+    check: async () => (await cluster.orc(["repo", "check", repository.name])).output,
+  };
+}
+
+/** Approves the agent's pull request on GitHub, and returns the first state that no missing review explains. */
+async function approve(host, pull) {
+  await pull.approve(await pull.head());
+  const isDecided = ({ state }) => /Merged as|reports the state `(?!unknown)|fails/.test(state);
+  return until("the landing decides", () => (isDecided(host.pull(pull.number)) ? host.pull(pull.number).state : host.pullComments(pull.number)[0]?.body));
+}
+
+describe("the results of a landing", { concurrency: 3 }, () => {
+  test("a workflow in a subfolder is not replaced by its namesake, and its secrets are found", async (t) => {
+    const pull = await offer(t, {
+      ".gitea/workflows/api/ci.yml": workflow("Api", "pull_request", WITH_SECRET),
+      ".gitea/workflows/web/ci.yml": workflow("Web", "pull_request"),
+    });
+    for (const [place, task] of (await pull.jobs()).entries()) await pull.runner.finish(task, place > 0);
+    assert.match(await pull.land(), /not merged, because it fails `(Api|Web) \/ test/);
+    assert.match(await pull.check(), /api\/ci.yml gives UPLOAD_TOKEN/);
+  });
+});
