@@ -53,4 +53,13 @@ describe("the results of a landing", { concurrency: 3 }, () => {
     assert.match(await pull.land(), /not merged, because it fails `(Api|Web) \/ test/);
     assert.match(await pull.check(), /api\/ci.yml gives UPLOAD_TOKEN/);
   });
+
+  for (const [account, event] of [["bot", "pull_request"], ["dev", "push"]]) {
+    test(`a red workflow for ${event} is not hidden by a green one of the same name`, async (t) => {
+      const text = workflow("CI", `{ ${event}: { paths: ["src/**"] } }`);
+      const pull = await offer(t, { ".gitea/workflows/a.yml": text, ".gitea/workflows/b.yml": text }, { account });
+      for (const [place, task] of (await pull.jobs()).entries()) await pull.runner.finish(task, place > 0);
+      assert.match(await pull.land(), /not merged, because it fails `[ab].yml`/);
+    });
+  }
 });

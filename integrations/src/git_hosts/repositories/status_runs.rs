@@ -24,6 +24,9 @@ use crate::git_hosts::host::items;
 /// How many pages of the newest jobs are searched for a run whose name tells no file.
 const TASK_PAGES_MAX: usize = 10;
 
+/// The file of each run by its number, if it is known.
+type Files = BTreeMap<u64, Option<String>>;
+
 impl Repository<'_> {
     /// `None` if the host does not list its workflows either.
     pub(super) async fn runs_in_statuses(&self, sha: &str) -> Result<Option<Vec<WorkflowRun>>, HostError> {
@@ -32,16 +35,24 @@ impl Repository<'_> {
         };
         let listed =
             self.listed_statuses(sha, None).await.map_err(|failure| self.explain(Need::Code, failure))?;
-        let jobs = last_results(listed);
-        let (mut files, mut groups) =
-            (BTreeMap::new(), BTreeMap::<(String, String), Vec<&CommitStatus>>::new());
-        for (name, job) in &jobs {
-            if let Entry::Vacant(entry) = files.entry(job.suite) {
-                entry.insert(self.file_of_job(&workflows, job).await?);
+        let mut files = Files::new();
+        for (.., job) in &listed {
+            let Some(number) = job.suite else { continue };
+            if let Entry::Vacant(entry) = files.entry(number) {
+                entry.insert(match file_by_name(&workflows, &job.name) {
+                    None => self.file_of_run(number).await?,
+                    file => file,
+                });
             }
+        }
+        let jobs = last_results(listed, &files);
+        let mut groups = BTreeMap::<(String, String), Vec<&CommitStatus>>::new();
+        for job in &jobs {
+            let name = &job.name;
+            let file = file_of(job, &files).unwrap_or_else(|| name.split(" / ").next().unwrap_or_default());
             let event =
                 name.strip_suffix(')').and_then(|name| name.rsplit_once('(')).map_or("", |(_, event)| event);
-            groups.entry((files[&job.suite].clone(), event_in_file(event))).or_default().push(job);
+            groups.entry((file.to_owned(), event_in_file(event))).or_default().push(job);
         }
         let mut runs = Vec::new();
         for ((file, event), jobs) in groups {
@@ -64,14 +75,6 @@ impl Repository<'_> {
         Ok(Some(runs))
     }
 
-    async fn file_of_job(&self, workflows: &[Value], job: &CommitStatus) -> Result<String, HostError> {
-        let file = match (file_by_name(workflows, &job.name), job.suite) {
-            (None, Some(number)) => self.file_of_run(number).await?,
-            (file, _) => file,
-        };
-        Ok(file.unwrap_or_else(|| job.name.split(" / ").next().unwrap_or_default().to_owned()))
-    }
-
     /// `None` until a runner has taken one of the run's jobs.
     async fn file_of_run(&self, number: u64) -> Result<Option<String>, HostError> {
         for page in 1..=TASK_PAGES_MAX {
@@ -91,18 +94,33 @@ impl Repository<'_> {
     }
 }
 
-/// The last status of each job, by its name. A run that has skipped the job replaces no other.
-fn last_results(mut listed: Vec<Listed>) -> BTreeMap<String, CommitStatus> {
+/// The last status of each job. A run that has skipped the job replaces no other, and neither does the run of another
+/// file with the same name.
+fn last_results(mut listed: Vec<Listed>, files: &Files) -> Vec<CommitStatus> {
     listed.retain(|(.., status)| status.suite.is_some());
     listed.sort_by_key(|(id, ..)| Reverse(*id));
-    let (mut seen, mut jobs) = (BTreeSet::new(), BTreeMap::<String, CommitStatus>::new());
+    let (mut seen, mut jobs) = (BTreeSet::new(), Vec::<CommitStatus>::new());
     for (.., status) in listed {
-        let is_wanted = jobs.get(&status.name).is_none_or(|later| later.is_skipped && !status.is_skipped);
-        if seen.insert((status.suite, status.name.clone())) && is_wanted {
-            jobs.insert(status.name.clone(), status);
+        if !seen.insert((status.suite, status.name.clone())) {
+            continue;
+        }
+        let is_same = |later: &CommitStatus| {
+            let both = file_of(later, files).zip(file_of(&status, files));
+            later.name == status.name && both.is_none_or(|(one, other)| one == other)
+        };
+        let place = jobs.iter().position(is_same);
+        match place {
+            None => jobs.push(status),
+            Some(place) if jobs[place].is_skipped && !status.is_skipped => jobs[place] = status,
+            Some(_) => {}
         }
     }
+    jobs.sort_by(|one, other| one.name.cmp(&other.name));
     jobs
+}
+
+fn file_of<'a>(job: &CommitStatus, files: &'a Files) -> Option<&'a str> {
+    files.get(&job.suite?)?.as_deref()
 }
 
 /// `None` unless exactly one workflow fits the name of the status.
@@ -135,7 +153,8 @@ mod tests {
         let listed = (0..).zip(written).map(|(id, (suite, name, state, is_skipped))| {
             (id, None, CommitStatus { suite: Some(suite), is_skipped, ..CommitStatus::new(name, state) })
         });
-        let found = last_results(listed.collect()).into_values().map(|job| (job.suite, job.state));
+        let found =
+            last_results(listed.collect(), &Files::new()).into_iter().map(|job| (job.suite, job.state));
         assert_eq!(Vec::from_iter(found), [(Some(2), Green), (Some(1), Red)]);
     }
 }

@@ -1,7 +1,7 @@
 //! The checks of a commit as one list: the statuses of all systems, and the runs of the host's own workflows.
 //! See decision 116.
 
-use orc_internal::git_host::{CommitStatus, Diff, HostError, PullRequest, SentState, WorkflowRun};
+use orc_internal::git_host::{CommitStatus, Diff, HostError, HostKind, PullRequest, SentState, WorkflowRun};
 use orc_workflow::definition::repository::HostTriggers;
 
 use super::{HostCi, Workflow, file_name, formalities::is_formality};
@@ -43,7 +43,10 @@ impl HostCi<'_> {
         // In this order, a run that has ended has all its jobs.
         let runs = hosts.workflow_runs(remote, sha).await?;
         let mut checks = Checks::of(hosts.commit_statuses(remote, sha, pull_request).await?, runs, ignored);
-        if let Some(number) = pull_request.filter(|_| !checks.invalid.is_empty()) {
+        if remote.kind == HostKind::Gitea {
+            // Gitea starts no run for an invalid file. Another workflow with the same names has hidden these jobs.
+            checks.blame(None);
+        } else if let Some(number) = pull_request.filter(|_| !checks.invalid.is_empty()) {
             checks.blame(hosts.changed_paths(remote, Diff::PullRequest { number, sha }).await?.as_deref());
         }
         Ok(checks)
