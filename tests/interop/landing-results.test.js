@@ -62,4 +62,26 @@ describe("the results of a landing", { concurrency: 3 }, () => {
       assert.match(await pull.land(), /not merged, because it fails `[ab].yml`/);
     });
   }
+
+  test("a run that skips a red job does not make it green on Gitea", async (t) => {
+    const title = `  title:\n    runs-on: ubuntu-latest\n    steps: [{ run: "true" }]\n`;
+    const pull = await offer(t, { ".gitea/workflows/ci.yml": workflow("CI", "{ pull_request: { types: [opened, edited] } }") + title });
+    for (const task of await pull.jobs()) await pull.runner.finish(task, false);
+    await pull.host.repository.call("PATCH", `/pulls/${pull.number}`, { title: "A better title" });
+    for (const task of await pull.jobs()) await pull.runner.finish(task, task.context.job === "title" || null);
+    assert.match(await pull.land(), /not merged, because it fails `CI \/ test \(pull_request\)`\. /);
+  });
+
+  test("a run that skips a red job does not make it green on GitHub", async (t) => {
+    const { host, github } = await connectGitHub(t, cluster, CI);
+    const pull = await propose(host);
+    const head = await pull.head();
+    for (const [title, result, conclusion] of [["failure", "failure", "failure"], ["success", "skipped", "success"]]) {
+      const run = github.startRun(head, "ci.yml");
+      run.job("title", title);
+      run.job("test", result);
+      run.end(conclusion);
+    }
+    assert.match(await approve(host, pull), /fails `test`\. /);
+  });
 });

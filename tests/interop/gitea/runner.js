@@ -21,8 +21,10 @@ export async function startRunner(repository) {
   return {
     /** The next job, if any. It has `context.sha`, `context.event_name` and `secrets`. */
     take: async () => (await call("FetchTask", {})).task,
+    /** With null for `isGreen`, the job's `if` is false. */
     async finish(task, isGreen, lines = []) {
-      const [time, result] = [new Date().toISOString(), isGreen ? "RESULT_SUCCESS" : "RESULT_FAILURE"];
+      const verdict = isGreen ? "RESULT_SUCCESS" : "RESULT_FAILURE";
+      const [time, result] = [new Date().toISOString(), isGreen === null ? "RESULT_SKIPPED" : verdict];
       if (lines.length > 0) await call("UpdateLog", { taskId: task.id, index: 0, rows: lines.map((content) => ({ time, content })), noMore: true });
       return call("UpdateTask", { state: { id: task.id, result, startedAt: time, stoppedAt: time } });
     },

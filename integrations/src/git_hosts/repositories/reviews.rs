@@ -12,6 +12,7 @@ use super::{
     first_line,
     pages::LIST_MAX,
     rest::{Need, Repository, by_host},
+    status_runs::{Files, last_results},
     unavailable,
     workflows::run_in_link,
 };
@@ -49,7 +50,13 @@ impl Repository<'_> {
             }
             failure => self.explain(Need::Code, failure),
         };
-        let mut all = newest(self.listed_statuses(sha, pull_request).await.map_err(explain)?);
+        let listed = self.listed_statuses(sha, pull_request).await.map_err(explain)?;
+        let (mut failed, mut all) = (last_results(listed.clone(), &Files::new()), newest(listed));
+        // Gitea Actions replaces the status of a red job when a later run skips that job.
+        failed.retain(|job| {
+            job.state == SentState::Red && all.iter().any(|later| later.is_skipped && later.name == job.name)
+        });
+        all.extend(failed);
         for status in &mut all {
             status.url = self.link(status.url.as_deref());
         }

@@ -25,7 +25,7 @@ use crate::git_hosts::host::items;
 const TASK_PAGES_MAX: usize = 10;
 
 /// The file of each run by its number, if it is known.
-type Files = BTreeMap<u64, Option<String>>;
+pub(super) type Files = BTreeMap<u64, Option<String>>;
 
 impl Repository<'_> {
     /// `None` if the host does not list its workflows either.
@@ -96,7 +96,7 @@ impl Repository<'_> {
 
 /// The last status of each job. A run that has skipped the job replaces no other, and neither does the run of another
 /// file with the same name.
-fn last_results(mut listed: Vec<Listed>, files: &Files) -> Vec<CommitStatus> {
+pub(super) fn last_results(mut listed: Vec<Listed>, files: &Files) -> Vec<CommitStatus> {
     listed.retain(|(.., status)| status.suite.is_some());
     listed.sort_by_key(|(id, ..)| Reverse(*id));
     let (mut seen, mut jobs) = (BTreeSet::new(), Vec::<CommitStatus>::new());

@@ -98,7 +98,10 @@ impl Checks {
         invalid.retain(|run| !is_among(ignored, &run.file));
         let unfiltered = all.clone();
         all.retain(|status| match run_of(status) {
-            Some(run) => newest.contains(run),
+            Some(run) => {
+                let is_open = matches!(status.state, SentState::Red | SentState::Pending);
+                newest.contains(run) || (is_open && is_only_skipped_since(status, run, &unfiltered, listed))
+            }
             // Without its workflow, only a job without a verdict is known to be replaced.
             None => {
                 let replaces = |other: &CommitStatus| other.name == status.name && other.suite > status.suite;
@@ -274,6 +277,34 @@ fn counts(run: &WorkflowRun, all: &[WorkflowRun]) -> bool {
     !all.iter().any(|other| other.file == run.file && replaces(other))
 }
 
+/// Whether later runs have skipped this job of `run`, and none has repeated it. A run for a label or an edit often
+/// skips the tests, and still passes.
+fn is_only_skipped_since(
+    job: &CommitStatus,
+    run: &WorkflowRun,
+    jobs: &[CommitStatus],
+    runs: &[WorkflowRun],
+) -> bool {
+    let is_later =
+        |other: &WorkflowRun| other.suite > run.suite && other.file == run.file && other.event == run.event;
+    let later: Vec<&CommitStatus> = jobs
+        .iter()
+        .filter(|other| runs.iter().any(|own| other.suite == Some(own.suite) && is_later(own)))
+        .collect();
+    later.iter().any(|other| other.is_skipped && stands_for(&other.name, &job.name))
+        && later.iter().all(|other| other.is_skipped || other.name != job.name)
+}
+
+/// The name of a skipped job lacks the values of its matrix, and the jobs of the workflow that it calls.
+fn stands_for(skipped: &str, name: &str) -> bool {
+    match skipped.split_once("${{") {
+        Some((start, _)) => name.starts_with(start),
+        None => name
+            .strip_prefix(skipped)
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with(" (") || rest.starts_with(" / ")),
+    }
+}
+
 pub(in crate::repositories) fn is_among(patterns: &[String], name: &str) -> bool {
     patterns.iter().any(|pattern| matches(pattern, name))
 }
@@ -358,6 +389,19 @@ pub(in crate::repositories) mod tests {
         assert_eq!(obstacles(&both, &[(1, "build", Cancelled), (2, "build", Green)], ""), "");
         assert_eq!(obstacles(&[], &[(1, "build", Cancelled), (2, "build", Green)], ""), "");
         assert_eq!(obstacles(&[run(1, "invalid.yml", PUSH, Red)], &[], ""), "");
+    }
+
+    #[test]
+    fn a_skipped_job_stands_for_its_matrix_and_its_calls() {
+        for (skipped, name, expected) in [
+            ("test", "test", true),
+            ("test", "test (linux)", true),
+            ("test", "test / unit", true),
+            ("test on ${{ matrix.os }}", "test on linux", true),
+            ("test", "tests", false),
+        ] {
+            assert_eq!(stands_for(skipped, name), expected, "{skipped} {name}");
+        }
     }
 
     #[test]
