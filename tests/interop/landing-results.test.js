@@ -84,4 +84,15 @@ describe("the results of a landing", { concurrency: 3 }, () => {
     }
     assert.match(await approve(host, pull), /fails `test`\. /);
   });
+
+  test("a cancelled run that another has replaced does not stop the merge", async (t) => {
+    const { host, github, run } = await connectGitHub(t, cluster, CI);
+    const pull = await propose(host);
+    const head = await pull.head();
+    const replaced = github.startRun(head, "ci.yml");
+    replaced.job("build (${{ matrix.os }})", "cancelled");
+    replaced.end("cancelled");
+    run(head, "ci.yml", "success");
+    assert.match(await approve(host, pull), /Merged as/);
+  });
 });

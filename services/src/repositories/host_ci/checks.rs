@@ -19,7 +19,7 @@ pub(in crate::repositories) struct Checks {
     pub(in crate::repositories) statuses: Vec<CommitStatus>,
     /// The newest run of each workflow and event. `None` if the host shows none.
     runs: Option<Vec<WorkflowRun>>,
-    /// Whether an ignored check is not green.
+    /// Whether an ignored or a replaced check is not green. GitHub still counts it.
     pub(in crate::repositories) has_waiver: bool,
     /// The red runs of pushes that have no job. GitHub reports an invalid file so on each push, whatever its triggers.
     invalid: Vec<WorkflowRun>,
@@ -123,7 +123,9 @@ impl Checks {
             }
         }
         let (waived, statuses): (Vec<_>, Vec<_>) = all.into_iter().partition(is_ignored);
-        let has_waiver = waived.iter().any(|status| status.state != SentState::Green);
+        let is_dropped =
+            |status: &CommitStatus| status.state != SentState::Green && !statuses.contains(status);
+        let has_waiver = waived.iter().chain(&unfiltered).any(is_dropped);
         Checks { statuses, runs: runs.is_some().then_some(newest), has_waiver, invalid }
     }
 
