@@ -95,4 +95,11 @@ describe("the results of a landing", { concurrency: 3 }, () => {
     run(head, "ci.yml", "success");
     assert.match(await approve(host, pull), /Merged as/);
   });
+
+  test("a commit that skips a workflow with matching paths does not land", async (t) => {
+    const files = { ".gitea/workflows/ci.yml": workflow("CI", `{ pull_request: { paths-ignore: ["docs/**", "**.md"] } }`) };
+    const pull = await offer(t, files, { message: "Break it [skip ci]" });
+    await pull.host.setStatus(pull.sha, "success");
+    assert.match(await pull.land(), /no result of `ci.yml` yet/);
+  });
 });

@@ -12,6 +12,8 @@ const EVENTS: [&str; 3] = ["pull_request", "pull_request_target", "push"];
 
 /// The folders of a host's own workflows. Gitea and Forgejo prefer theirs, if it exists.
 pub const HOST_FOLDERS: [&str; 3] = [".forgejo/workflows", ".gitea/workflows", ".github/workflows"];
+/// GitHub applies the filter `paths` to no more files.
+const FILTERED_PATHS_MAX: usize = 300;
 /// The host creates these for each job.
 const JOB_TOKENS: [&str; 3] = ["GITHUB_TOKEN", "GITEA_TOKEN", "FORGEJO_TOKEN"];
 /// Stands for the secrets of a job that names none, but gets them all.
@@ -40,7 +42,7 @@ pub enum HeadSource<'a> {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostTriggers {
-    /// Each head of the pull request starts the workflow.
+    /// Each head of the pull request that has these changes starts the workflow.
     pub is_certain: bool,
     /// If one of these events has started the workflow for an earlier head, it will for this one too.
     pub recurring: Vec<&'static str>,
@@ -128,10 +130,12 @@ impl HostFile {
         };
         let has_type =
             |filters: &Value, name| filters["types"].is_null() || texts(&filters["types"]).contains(&name);
+        let filtered = changed.filter(|paths| paths.len() <= FILTERED_PATHS_MAX).unwrap_or_default();
         let is_certain = filters_of(on, "pull_request").is_some_and(|filters| {
+            let is_taken = |path: &String| takes(filters, "paths", path) == Some(true);
             has_type(filters, "opened")
                 && has_type(filters, "synchronize")
-                && !has_filter(filters, "paths")
+                && (!has_filter(filters, "paths") || filtered.iter().any(is_taken))
                 && takes(filters, "branches", target) == Some(true)
         });
         let recurs = |event: &&str| match filters_of(on, event) {
@@ -211,9 +215,10 @@ fn takes(filters: &Value, filter: &str, name: &str) -> Option<bool> {
 fn is_selected(patterns: &Value, name: &str) -> Option<bool> {
     texts(patterns).into_iter().try_fold(false, |is_selected, pattern| {
         let (selects, pattern) = pattern.strip_prefix('!').map_or((true, pattern), |rest| (false, rest));
+        let pattern = pattern.replace("**.", "**/*.");
         let is_plain = !pattern.contains(['?', '+', '[', '{', '\\'])
             && pattern.split('/').all(|part| part == "**" || !part.contains("**"));
-        let glob = GlobBuilder::new(pattern).literal_separator(true).build().ok().filter(|_| is_plain)?;
+        let glob = GlobBuilder::new(&pattern).literal_separator(true).build().ok().filter(|_| is_plain)?;
         Some(if glob.compile_matcher().is_match(name) { selects } else { is_selected })
     })
 }
@@ -241,7 +246,9 @@ mod tests {
             ("on: {pull_request: {branches: ['*', '!main']}}", [false, false, false]),
             ("on: {pull_request: {branches-ignore: [main]}}", [false, false, false]),
             ("on: {pull_request: {branches: ['ma[i]n']}}", [false, true, false]),
-            ("on: {pull_request: {paths-ignore: ['docs/**']}}", [false, true, false]),
+            ("on: {pull_request: {paths-ignore: ['docs/**']}}", [true, true, false]),
+            ("on: {pull_request: {paths: ['**.py']}}", [true, true, false]),
+            ("on: {pull_request: {paths: ['src/*.p[y]']}}", [false, true, false]),
             ("on: {pull_request: {paths: ['docs/**']}}", [false, false, false]),
             ("on: {pull_request: {paths-ignore: ['src/*']}}", [false, false, false]),
             ("on: {pull_request: {types: [opened, edited]}}", [false, false, false]),
