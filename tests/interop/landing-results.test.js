@@ -102,4 +102,11 @@ describe("the results of a landing", { concurrency: 3 }, () => {
     await pull.host.setStatus(pull.sha, "success");
     assert.match(await pull.land(), /no result of `ci.yml` yet/);
   });
+
+  test("the secrets of a workflow for reviews or new branches are found", async (t) => {
+    const events = ["create", "pull_request_review", "pull_request_review_comment"];
+    const pull = await offer(t, Object.fromEntries(events.map((event) => [`.gitea/workflows/${event}.yml`, workflow(event, event, WITH_SECRET)])));
+    const report = await pull.check();
+    for (const event of events) assert.match(report, new RegExp(`/${event}.yml gives UPLOAD_TOKEN`));
+  });
 });

@@ -9,6 +9,10 @@ use serde_json::Value;
 use crate::definition::{DEPTH_MAX, decode, error::Report, parse};
 
 const EVENTS: [&str; 3] = ["pull_request", "pull_request_target", "push"];
+/// These run the code of a pull request, and get secrets unless it is a fork's.
+const REVIEW_EVENTS: [&str; 2] = ["pull_request_review", "pull_request_review_comment"];
+/// These run the code of a branch, and have no filter for it.
+const BRANCH_EVENTS: [&str; 3] = ["create", "deployment", "deployment_status"];
 
 /// The folders of a host's own workflows. Gitea and Forgejo prefer theirs, if it exists.
 pub const HOST_FOLDERS: [&str; 3] = [".forgejo/workflows", ".gitea/workflows", ".github/workflows"];
@@ -114,9 +118,10 @@ impl HostFile {
             let is_pushed = |branch| {
                 filters_of(on, "push").is_some_and(|filters| takes_push(filters, branch) != Some(false))
             };
+            let has_any = |events: &[&str]| events.iter().any(|event| filters_of(on, event).is_some());
             (self.takes_head && is_for_target("pull_request_target"))
-                || (source != HeadSource::Fork && is_for_target("pull_request"))
-                || matches!(source, HeadSource::Branch(branch) if is_pushed(branch))
+                || (source != HeadSource::Fork && (is_for_target("pull_request") || has_any(&REVIEW_EVENTS)))
+                || matches!(source, HeadSource::Branch(branch) if is_pushed(branch) || has_any(&BRANCH_EVENTS))
         });
         let is_hidden = self.on.is_none() && source == HeadSource::Fork;
         self.secrets.iter().filter(|_| is_started && !is_hidden).cloned().collect()
@@ -279,6 +284,8 @@ mod tests {
             ("{push: {paths: [src]}}", plain, "UPLOAD", ""),
             ("{push: {branches: [main]}}", plain, "", ""),
             ("{push: {tags: ['v*']}}", plain, "", ""),
+            ("pull_request_review", plain, "UPLOAD", ""),
+            ("[create, release]", plain, "UPLOAD", ""),
             ("pull_request_target", plain, "", ""),
             ("pull_request_target", of_head, "KEY", "KEY"),
             ("push", "{uses: ./a.yml, secrets: inherit}", "*", ""),
