@@ -109,4 +109,14 @@ describe("the results of a landing", { concurrency: 3 }, () => {
     const report = await pull.check();
     for (const event of events) assert.match(report, new RegExp(`/${event}.yml gives UPLOAD_TOKEN`));
   });
+
+  test("a draft is not pushed to the default branch", async (t) => {
+    const { host, run } = await connectGitHub(t, cluster, CI);
+    const pull = await propose(host);
+    const own = Object.assign(host.repository.pulls[pull.number - 1], { isDraft: true });
+    run(await pull.head(), "ci.yml", "success");
+    assert.match(await approve(host, pull), /reports the state `draft`/);
+    own.isDraft = false;
+    await pull.merged();
+  });
 });

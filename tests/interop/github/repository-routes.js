@@ -178,6 +178,8 @@ function readPull(github, { pull_number, example }) {
   return {
     ...view,
     ...{ mergeable_state, mergeable: isKnown ? mergeable_state !== "dirty" : null },
+    // The state does not show this.
+    draft: pull.isDraft === true,
     changed_files: github.repository.changed(`${github.repository.defaultBranch}...${pull.sha}`).length,
   };
 }

@@ -153,6 +153,9 @@ struct RequestDetails {
 
 pub(super) fn proposal(answer: &Value, request: PullRequest) -> Result<Proposal, Malformed> {
     let RequestDetails { state, body, merged, merge_commit_sha, mergeable_state, .. } = read(answer)?;
+    // GitHub's button refuses a draft, but its state can be `clean`, and a push would merge it.
+    let is_draft = answer["draft"] == true && mergeable_state.as_deref() != Some("dirty");
+    let mergeable_state = if is_draft { Some("draft".to_owned()) } else { mergeable_state };
     let is_mergeable = matches!(mergeable_state.as_deref(), Some("clean" | "has_hooks"));
     Ok(Proposal {
         body: body.unwrap_or_default(),
