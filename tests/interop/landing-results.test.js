@@ -119,4 +119,14 @@ describe("the results of a landing", { concurrency: 3 }, () => {
     own.isDraft = false;
     await pull.merged();
   });
+
+  test("a landing does not ignore the checks that another one of its file ignores", async (t) => {
+    const other = `  - { id: docs, if: "false", action: repo.land, with: { change: "\${{ steps.work.outputs.code.change }}", branch: docs, checks: { ignore: [other] } } }\n`;
+    const { host, run } = await connectGitHub(t, cluster, { ...CI, ".orc/land.yaml": LAND + other });
+    const pull = await propose(host);
+    const head = await pull.head();
+    run(head, "ci.yml", "success");
+    host.setStatus(head, "failure");
+    assert.match(await approve(host, pull), /fails `other`/);
+  });
 });

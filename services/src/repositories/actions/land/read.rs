@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use futures::FutureExt;
 use orc_api::{abilities::REPO_ONTO, repo_actions::LAND};
-use orc_domain::{RunId, State};
+use orc_domain::{Definition, RunId, State, StepDef, StepKind};
 use orc_internal::git_host::{HostError, PullRequest, QueueRequest, SentState, Thread};
 use orc_internal::json_text;
 use serde_json::Value;
@@ -85,12 +85,15 @@ impl Landing<'_> {
         Ok(if all == *ignored { checks } else { self.action.ci().checks(sha, number, &all).await? })
     }
 
-    /// The step's `checks.ignore`, and those of its file at the tip, which may be newer than its run.
+    /// The step's `checks.ignore`, and those that it has at the tip, which may be newer than its run.
     async fn ignored(&self) -> Result<Vec<String>, Failed> {
-        let own = self.tip_files().await?.iter().find(|file| file.path == self.action.git.path);
-        let source = own.and_then(|file| file.compiled.as_ref().ok()).map(|file| &file.definition.source);
-        let source = source.and_then(|source| json_text::parse_stored(source.as_str()).ok());
-        let (ignored, mut newer) = (&self.facts.patterns.ignore, ignored_in(&source.unwrap_or_default()));
+        let (action, ignored) = (self.action, &self.facts.patterns.ignore);
+        let (run, place) = (&action.runs[0], action.task.id.step().map_or(0, |(_, step)| step));
+        let definition = action.definition(run).await?;
+        let id = definition.block(run.block).get(usize::from(place)).map_or("", |step| &*step.id);
+        let own = self.tip_files().await?.iter().find(|file| file.path == action.git.path);
+        let compiled = own.and_then(|file| file.compiled.as_ref().ok());
+        let mut newer = compiled.map(|file| ignored_in(&file.definition, id)).unwrap_or_default();
         newer.retain(|pattern| !ignored.contains(pattern));
         Ok([ignored.clone(), newer].concat())
     }
@@ -273,17 +276,26 @@ impl Action<'_> {
     }
 }
 
-/// The `checks.ignore` of all landings in a part of a workflow file.
-fn ignored_in(source: &Value) -> Vec<String> {
-    match source {
-        Value::Object(_) if source["action"] == LAND => {
-            let patterns = source["with"]["checks"]["ignore"].as_array().into_iter().flatten();
-            patterns.filter_map(Value::as_str).map(str::to_owned).collect()
-        }
-        Value::Object(fields) => fields.values().flat_map(ignored_in).collect(),
-        Value::Array(items) => items.iter().flat_map(ignored_in).collect(),
-        _ => Vec::new(),
+/// The `checks.ignore` of the landing `id`. If several landings could be that one, a pattern must be in all of them.
+fn ignored_in(definition: &Definition, id: &str) -> Vec<String> {
+    let mut steps: Vec<&StepDef> =
+        definition.all_steps().filter(|step| step.action().is_some_and(|action| &**action == LAND)).collect();
+    if steps.iter().any(|step| &*step.id == id) {
+        steps.retain(|step| &*step.id == id);
     }
+    let mut lists = steps.into_iter().map(written_ignore);
+    let mut common = lists.next().unwrap_or_default();
+    for list in lists {
+        common.retain(|pattern| list.contains(pattern));
+    }
+    common
+}
+
+fn written_ignore(step: &StepDef) -> Vec<String> {
+    let StepKind::Task { config, .. } = &step.kind else { return Vec::new() };
+    let with = json_text::parse_stored::<Value>(config.as_str()).unwrap_or_default();
+    let patterns = with["checks"]["ignore"].as_array().into_iter().flatten();
+    patterns.filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
 fn nearest_below(own: u64, numbers: impl Iterator<Item = u64>) -> Vec<u64> {
