@@ -218,15 +218,16 @@ describe("a sealed job", { concurrency: 3 }, () => {
     assert.equal(...team.lines("times"));
   });
 
-  test("says so if its temporary files have moved, or if a file has lost its setuid bit", async (t) => {
+  test("says so if its temporary files have moved, or if it has lost a setuid bit or a pipe", async (t) => {
     const team = await startTeam(t);
-    const steps = [{ run: "mktemp; touch helper; chmod u+s helper" }, ASK, { run: "true" }];
+    const steps = [{ run: "mktemp; touch helper; chmod u+s helper; mkfifo queue" }, ASK, { run: "true" }];
     const runId = await moved(team, steps, { second: { env: { TMPDIR: temporaryFolder() } } });
 
     await team.assertEnds(runId, "completed");
     const log = await team.orc("runs", "logs", runId);
     assert.match(log, /Warning: the job's temporary folder has moved from \S+ to \S+.*TMPDIR/);
     assert.match(log, /Warning: a seal holds no owners and no setuid.* changed for helper\./);
+    assert.match(log, /Warning: a seal holds no named pipes or devices, so the job lacks queue\./);
   });
 
   test("prefers a worker that has its path", async (t) => {

@@ -74,6 +74,8 @@ pub(super) struct JobHead {
     marks: Vec<String>,
     /// A sample of the entries whose owner or special bits a restore loses.
     inexact: Option<String>,
+    /// A sample of the named pipes and devices, which a restore lacks.
+    pipes: Option<String>,
 }
 
 impl JobHead {
@@ -101,6 +103,9 @@ impl JobHead {
                 "a seal holds no owners and no setuid, setgid or sticky bits, so these have changed for {paths}. \
                  Set them in the step that needs them"
             )
+        }));
+        warnings.extend(self.pipes.as_ref().map(|paths| {
+            format!("a seal holds no named pipes or devices, so the job lacks {paths}. Create them in the step that needs them")
         }));
         warnings
     }
@@ -156,6 +161,7 @@ impl ListedJob {
         marks.sort_unstable();
         let (caches, temp) = (cached.omitted(), temp_path_of(&folder.private));
         let inexact = inexact_entries(work, temp.is_some());
+        let pipes = std::iter::once(work).chain(&listings).find_map(|listing| listing.pipes.clone());
         let head = JobHead {
             root: folder.root.clone(),
             temp,
@@ -164,6 +170,7 @@ impl ListedJob {
             areas,
             marks,
             inexact,
+            pipes,
         };
         Ok(Self { head, caches, listings })
     }

@@ -25,6 +25,8 @@ pub(crate) struct Listing {
     root: File,
     selection: Selection,
     pub(crate) entries: BTreeMap<PathBuf, Listed>,
+    /// A sample of the named pipes and devices, which are no entries.
+    pub(crate) pipes: Option<String>,
     /// The further names of files with hard links, each with the first name.
     further_names: Vec<(PathBuf, PathBuf)>,
     /// Set by [`Self::make_exact`]. Holds the names that are packed as hard links, each with its target.
@@ -61,7 +63,7 @@ impl Listing {
         let (selection, mut entries) = (Selection::new(root.try_clone()?, &patterns)?, BTreeMap::new());
         let (now, mut first_paths, mut further_names) =
             (SystemTime::now(), FirstPaths::default(), Vec::new());
-        selection.walk(is_cancelled, &mut |found| {
+        let omitted = selection.walk(is_cancelled, &mut |found| {
             if entries.len() == LISTED_MAX {
                 return Err(invalid(format!("the folder has more than {LISTED_MAX} entries")));
             }
@@ -72,7 +74,7 @@ impl Listing {
             }
             Ok(())
         })?;
-        Ok(Self { root, selection, entries, further_names, exact: None })
+        Ok(Self { root, selection, entries, pipes: omitted.pipes.text(), further_names, exact: None })
     }
 
     /// Makes [`Self::pack`] keep hard links, and the exact times of folders and symbolic links. Workers of release

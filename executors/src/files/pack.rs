@@ -112,7 +112,15 @@ struct Walk<'a> {
     is_cancelled: &'a dyn Fn() -> bool,
     visit: &'a mut dyn FnMut(&Found<'_>) -> io::Result<()>,
     entries: u64,
+    omitted: Omitted,
+}
+
+#[derive(Default)]
+pub(super) struct Omitted {
+    /// The folders that could not be searched.
     unreadable: PathSample,
+    /// The selected named pipes and devices. A socket is useless without its process, so it does not count.
+    pub(super) pipes: PathSample,
 }
 
 impl Selection {
@@ -150,7 +158,7 @@ impl Selection {
     pub(super) fn measure(&self, is_cancelled: &dyn Fn() -> bool) -> io::Result<Survey> {
         let (mut survey, mut unmatched) = (Survey::default(), Vec::from_iter(&self.patterns.included));
         let (user, mut first_paths) = (rustix::process::geteuid().as_raw(), FirstPaths::default());
-        let unreadable = self.walk(is_cancelled, &mut |found| {
+        let Omitted { unreadable, .. } = self.walk(is_cancelled, &mut |found| {
             if found.kind.is_file() && (found.stat.st_uid != user || found.stat.st_mode & 0o400 == 0) {
                 // During the upload, this error would look like a passing fault.
                 open_file(found.parent, found.name)?;
@@ -302,16 +310,14 @@ impl Selection {
         Ok(())
     }
 
-    /// Returns the folders that could not be searched.
     pub(super) fn walk(
         &self,
         is_cancelled: &dyn Fn() -> bool,
         visit: &mut dyn FnMut(&Found<'_>) -> io::Result<()>,
-    ) -> io::Result<PathSample> {
-        let mut walk =
-            Walk { selection: self, is_cancelled, visit, entries: 0, unreadable: PathSample::default() };
+    ) -> io::Result<Omitted> {
+        let mut walk = Walk { selection: self, is_cancelled, visit, entries: 0, omitted: Omitted::default() };
         walk.folder(&self.folder, Dir::read_from(&self.folder)?, Path::new(""), false)?;
-        Ok(walk.unreadable)
+        Ok(walk.omitted)
     }
 }
 
@@ -336,7 +342,15 @@ impl Walk<'_> {
             if !is_selected && !patterns.may_match_inside(path) {
                 continue;
             }
-            let Some((mut kind, mut stat)) = inspect(parent, name).map_err(about(path))? else { continue };
+            let Some((mut kind, mut stat)) = inspect(parent, name).map_err(about(path))? else {
+                let stat = statat(parent, name, AtFlags::SYMLINK_NOFOLLOW);
+                if is_selected
+                    && stat.is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) != FileType::Socket)
+                {
+                    self.omitted.pipes.add(path);
+                }
+                continue;
+            };
             let followed = if kind.is_symlink() && !is_whole { self.selection.follow(path) } else { None };
             if let Some(folder) = &followed {
                 (kind, stat) = (EntryType::Directory, fstat(folder)?);
@@ -356,7 +370,7 @@ impl Walk<'_> {
                             && !is_selected
                             && !patterns.names_folder(path) =>
                     {
-                        self.unreadable.add(path);
+                        self.omitted.unreadable.add(path);
                     }
                     // The folder has just been removed.
                     Err(error) if error.kind() == io::ErrorKind::NotFound && !is_selected => {}
