@@ -152,3 +152,14 @@ test("the removal of a connected worker does not free the group of its deploymen
   assert.equal((await site.cluster.ended(runId)).status, "completed");
   await site.cluster.call("DELETE", "/components/deployer");
 });
+
+test("the explanation of a run names the absent worker of its cleanup", async (t) => {
+  const site = await startSite(t);
+  site.startDeployer("disk");
+  const cleanup = [{ run: "echo begin >>$TARGET; sleep 60", effects: true }];
+  const runId = await site.start({ concurrency: { group: "live" }, steps: [{ run: "true" }], finally: cleanup });
+  await eventually("the script has begun", () => site.lines().length > 0);
+  site.relay.cut();
+  const advice = async () => (await site.cluster.call("GET", `/runs/${runId}/explain`)).unblock.join("\n");
+  await eventually("the advice names the worker", async () => /deployer reports.*orc runs release/.test(await advice()), 20_000);
+});

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::{FutureExt, future::BoxFuture};
 use orc_api::Explanation;
-use orc_domain::{Task, TaskStatus};
+use orc_domain::{Run, Task, TaskStatus};
 
 use crate::{
     Gateway,
@@ -38,35 +38,49 @@ pub async fn run(gateway: Arc<Gateway>, call: Call) -> Answered {
     let id = call.run_id()?;
     gateway.await_consistency(&call).await?;
     let run = gateway.run(id).await?;
-    let (report, definition) =
-        (gateway.show_run(&call, &run).await?, gateway.cluster.find_definition(run.definition).await?);
-    let steps = definition.as_deref().map_or(&[][..], |definition| definition.block(run.block));
-    let mut explanation = explain::run(&report, steps);
-    for step in report.steps().filter(|step| step.items.is_some()) {
-        // The lookup fails if an enclosing loop has begun its next round in the meantime.
-        if let Some(part) = explanation.because.iter_mut().find(|part| part.id == step.id)
-            && let Ok((run, _, step_index)) = gateway.find_step(run.clone(), &step.id).await
-        {
-            let items =
-                gateway.items_of(&call, &run, step_index, 0, ITEMS_MAX, &ITEMS.map(str::to_owned)).await?;
-            for item in &items {
-                let live = item.run_id.as_ref().and_then(|id| gateway.cluster.run(&id.parse().ok()?));
-                let waiting = match live {
-                    Some(child) => gateway.show_run(&call, &child).await?.run.waiting_for,
-                    None => None,
-                };
-                let item = explain::item(&step.id, item, waiting);
-                explain::add_advice(&mut part.unblock, &item);
-                explain::add_advice(&mut explanation.unblock, &item);
-                part.because.push(item);
-            }
-        }
+    let mut explanation = gateway.explain_run(&call, &run).await?;
+    // A run whose steps have ended waits for the run of a handler, so that run has the cause.
+    let handlers = explanation.waiting_for.iter().filter(|waiting| waiting.reason == "handlers");
+    let handlers =
+        handlers.flat_map(|waiting| &waiting.on).filter_map(|id| gateway.cluster.run(&id.parse().ok()?));
+    for handler in Vec::from_iter(handlers) {
+        let inner = gateway.explain_run(&call, &handler).await?;
+        explain::add_advice(&mut explanation.unblock, &inner);
+        explanation.because.push(inner);
     }
-    explanation.because = explain::nested(explanation.because);
     Ok(Reply::json(&explanation))
 }
 
 impl Gateway {
+    async fn explain_run(&self, call: &Call, run: &Arc<Run>) -> Result<Explanation, Refusal> {
+        let (report, definition) =
+            (self.show_run(call, run).await?, self.cluster.find_definition(run.definition).await?);
+        let steps = definition.as_deref().map_or(&[][..], |definition| definition.block(run.block));
+        let mut explanation = explain::run(&report, steps);
+        for step in report.steps().filter(|step| step.items.is_some()) {
+            // The lookup fails if an enclosing loop has begun its next round in the meantime.
+            if let Some(part) = explanation.because.iter_mut().find(|part| part.id == step.id)
+                && let Ok((run, _, step_index)) = self.find_step(run.clone(), &step.id).await
+            {
+                let items =
+                    self.items_of(call, &run, step_index, 0, ITEMS_MAX, &ITEMS.map(str::to_owned)).await?;
+                for item in &items {
+                    let live = item.run_id.as_ref().and_then(|id| self.cluster.run(&id.parse().ok()?));
+                    let waiting = match live {
+                        Some(child) => self.show_run(call, &child).await?.run.waiting_for,
+                        None => None,
+                    };
+                    let item = explain::item(&step.id, item, waiting);
+                    explain::add_advice(&mut part.unblock, &item);
+                    explain::add_advice(&mut explanation.unblock, &item);
+                    part.because.push(item);
+                }
+            }
+        }
+        explanation.because = explain::nested(explanation.because);
+        Ok(explanation)
+    }
+
     /// Explains a task together with the dependencies that block it or made it fail.
     fn explain_task(&self, task: Arc<Task>, depth: usize) -> BoxFuture<'_, Result<Explanation, Refusal>> {
         async move {
