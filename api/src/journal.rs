@@ -124,8 +124,8 @@ pub struct SyncJournal {
     /// At most 256 entries, which are written together.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub entries: Vec<NewEntry>,
-    /// The numbers of the `waiting` entries in the branches that have lost a race. Their waits end, and the signals that
-    /// they have taken return to the run. This needs `entries`.
+    /// The numbers of the `waiting` entries in the branches that have lost a race, if their waits are open or have taken
+    /// a signal. The waits end, and the signals return to the run. This needs `entries`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub drop: Vec<u32>,
     /// Without `entries`, how long the answer may wait for a new entry. More than 30 s count as 30 s.

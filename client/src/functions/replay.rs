@@ -55,7 +55,7 @@ pub(super) struct Replay {
     begun: HashMap<String, u32>,
     /// The last entry of each key, until its call takes it.
     entries: HashMap<String, JournalEntry>,
-    /// The keys and numbers of the `waiting` entries that no race has dropped.
+    /// The keys and numbers of the `waiting` entries that are open or have taken a signal, and that no race has dropped.
     waits: BTreeSet<(String, u32)>,
     earlier: EarlierWork,
     outbox: VecDeque<NewEntry>,
@@ -101,6 +101,11 @@ impl Replay {
                 }
             }
             (_, EntryState::Waiting) => _ = self.waits.insert((entry.key.clone(), entry.number)),
+            (EntryKind::Signal, EntryState::Completed) => {}
+            (EntryKind::Signal | EntryKind::Sleep | EntryKind::Call | EntryKind::Ask, _) => {
+                let ended = (entry.key.clone(), 0)..=(entry.key.clone(), u32::MAX);
+                self.waits.extract_if(ended, |_| true).for_each(drop);
+            }
             _ => self.spend_total = self.spend_total.max(spend::total_in(&entry)),
         }
         self.earlier.add(&entry);

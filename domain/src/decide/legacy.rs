@@ -226,5 +226,5 @@ pub(super) fn deliver_signal(state: &State, id: RunId) -> Vec<Event> {
 }
 
 fn awaiting<'a>(state: &'a State, run: &'a Run, name: &Text) -> Option<(&'a Run, StepIx)> {
-    mailbox::first_waiting(state, run, name, &|_| true)
+    mailbox::first_waiting(state, run, &|wanted| wanted == name, &|_| true)
 }

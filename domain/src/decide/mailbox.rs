@@ -54,14 +54,15 @@ pub(crate) fn deliver(state: &State, id: RunId) -> Vec<Event> {
             return passed;
         }
     }
+    if owner.mailbox.as_ref().is_some_and(|mailbox| mailbox.has_gap) {
+        let message = "a wait may need a signal that the run no longer has, because its steps have taken more than \
+                       1,000 signals or 512 KiB since: start a new run, and send the signals again";
+        let failed = || StepOutcome::Failed(Failure::new("SIGNAL_FORGOTTEN", message));
+        let waiting = first_waiting(state, owner, &|_| true, &rivals::may_take_input);
+        return Vec::from_iter(waiting.map(|(run, step)| StepContext::new(state, run, step).ended(failed())));
+    }
     let found = owner.waiting_signals().find_map(|signal| Some((taker(state, owner, &signal.name)?, signal)));
     let Some(((run, step), Signal { name, data, .. })) = found else { return Vec::new() };
-    if owner.mailbox.as_ref().is_some_and(|mailbox| mailbox.has_gap) {
-        let message = "a repeated wait needs a signal that the run no longer has, because its steps have taken more than \
-                       1,000 signals or 512 KiB since: start a new run, and send the signals again";
-        let failed = StepOutcome::Failed(Failure::new("SIGNAL_FORGOTTEN", message));
-        return vec![StepContext::new(state, run, step).ended(failed)];
-    }
     let ended = journal::take_signal(run, step, &name, &data)
         .map_or_else(|| step::complete(state, run, step, data), |event| vec![event]);
     let taken = SignalEvent::Taken { owner: id, name, run: run.id, step };
@@ -81,26 +82,28 @@ pub(super) fn postpone_wait(state: &State, id: RunId, step: StepIx) -> Option<Ev
 
 /// The first step inside a run that can take a signal with this name now.
 fn taker<'a>(state: &'a State, run: &'a Run, name: &Text) -> Option<(&'a Run, StepIx)> {
-    first_waiting(state, run, name, &rivals::may_take_input)
+    first_waiting(state, run, &|wanted| wanted == name, &rivals::may_take_input)
 }
 
 pub(super) fn first_waiting<'a>(
     state: &'a State,
     run: &'a Run,
-    name: &Text,
+    is_named: &dyn Fn(&Text) -> bool,
     is_able: &dyn Fn(StepContext<'a>) -> bool,
 ) -> Option<(&'a Run, StepIx)> {
     let awaits = |step: &Step| match &step.journal {
-        Some(journal) => journal.awaits_signal(name),
+        Some(journal) => journal.awaits_signal(is_named),
         None => {
             step.status == StepStatus::Waiting
-                && matches!(step.work.as_deref(), Some(Work::Signal(wanted)) if wanted == name)
+                && matches!(step.work.as_deref(), Some(Work::Signal(wanted)) if is_named(wanted))
         }
     };
     let mut own = (0..).zip(&run.steps).filter(|(_, step)| awaits(step)).map(|(place, _)| (run, place));
     own.find(|(run, place)| is_able(StepContext::new(state, run, *place))).or_else(|| {
         let children = state.indexes.children(&run.id).filter_map(|child| state.runs.get(&child));
-        children.filter(|child| child.block > 0).find_map(|child| first_waiting(state, child, name, is_able))
+        children
+            .filter(|child| child.block > 0)
+            .find_map(|child| first_waiting(state, child, is_named, is_able))
     })
 }
 

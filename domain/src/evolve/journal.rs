@@ -27,10 +27,13 @@ pub(super) fn changed(state: &mut State, event: &JournalEvent) {
             }
         }
         JournalChange::Dropped(numbers) => {
+            let waits = state.journal_of(id).map_or(&[][..], |journal| &journal.waits);
+            let is_open = |number: &u32| waits.binary_search_by_key(number, |wait| wait.number).is_ok();
+            let ended = Vec::from_iter(numbers.iter().copied().filter(|number| !is_open(number)));
             change_journal(state, id, |journal| {
                 drop_waits(journal, |wait| numbers.binary_search(&wait.number).is_ok())
             });
-            super::mailbox::give_back_of_waits(state, id, numbers);
+            super::mailbox::give_back_of_waits(state, id, &ended);
         }
         JournalChange::Parked { seen } => {
             change_journal(state, id, |journal| (journal.is_parked, journal.divergence) = (true, None));

@@ -1,10 +1,14 @@
 //! Maintains the mailboxes of runs, and gives back the signals of steps that are repeated or have lost a join.
 
-use alloc::{collections::BTreeMap, vec::Vec};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    vec::Vec,
+};
 
 use crate::{
-    Awaited, CreateRun, Event, FlowEvent, Parent, Repeat, Role, RuleChange, Run, RunId, RunStatus, Signal,
-    SignalEvent, State, Step, StepIx, StepOutcome, TaskId, TaskJournal,
+    Awaited, CreateRun, Definition, Event, FlowEvent, Parent, Repeat, Role, RuleChange, Run, RunId,
+    RunStatus, Signal, SignalEvent, State, Step, StepIx, StepOutcome, TaskId, TaskJournal,
     decide::{begin::StepContext, join},
     evolve::following::{is_repeated, may_repeat_steps, path_of},
     model::following::StepPath,
@@ -22,12 +26,13 @@ pub(super) fn changed(state: &mut State, event: &SignalEvent) {
                 Some(wait) => path.extend([(*step, TaskJournal::OWN_WAITS), (0, wait.number)]),
                 None => path.push((*step, 0)),
             }
+            let definition = definition_of(state, *owner);
             state.change_run(*owner, |run| {
                 let mailbox = run.mailbox_mut();
                 let oldest =
                     mailbox.signals.iter_mut().find(|signal| signal.is_waiting() && signal.name == *name);
                 oldest.expect("only a waiting signal is taken").taken_by = Some(path.into());
-                mailbox.trim();
+                mailbox.trim(definition.as_deref());
             });
         }
         SignalEvent::PassedOn { run, signal } => state.change_run(*run, |run| {
@@ -43,6 +48,10 @@ pub(super) fn changed(state: &mut State, event: &SignalEvent) {
         }
         SignalEvent::NotTaken { .. } => {} // the signal stays for a retry
     }
+}
+
+fn definition_of(state: &State, run: RunId) -> Option<Arc<Definition>> {
+    state.definitions.share(&state.runs.get(&run)?.definition)
 }
 
 pub(super) fn add(state: &mut State, run: RunId, signal: Signal) {
@@ -135,11 +144,36 @@ fn give_back(state: &mut State, id: RunId, is_chosen: impl Fn(&(StepIx, u32)) ->
     give_back_by_path(state, id, |path| path.first().is_some_and(&is_chosen));
 }
 
-/// Lets the signals wait again that a function has taken with the waits of these numbers.
+/// Lets the signals wait again that a function has taken with the ended waits of these numbers.
 pub(super) fn give_back_of_waits(state: &mut State, task: TaskId, numbers: &[u32]) {
-    let Some((run, place)) = task.step() else { return };
-    let is_chosen = |path: &[(StepIx, u32)]| matches!(path, [own, (_, number)] if *own == (place, TaskJournal::OWN_WAITS) && numbers.binary_search(number).is_ok());
-    give_back_by_path(state, run, is_chosen);
+    let Some((run, place)) = task.step().and_then(|(run, place)| Some((state.runs.share(&run)?, place)))
+    else {
+        return;
+    };
+    let number_in = |path: &[(StepIx, u32)]| match path {
+        [own, (_, number)] if *own == (place, TaskJournal::OWN_WAITS) => Some(*number),
+        _ => None,
+    };
+    let (_, prefix) = path_of(state, &run);
+    let own_number = |path: &StepPath| number_in(path.strip_prefix(&prefix[..])?);
+    let mailboxes =
+        || state.runs_within_workflow(&run).filter_map(|run| Some((run.id, run.mailbox.as_deref()?)));
+    let latest_forgotten = mailboxes()
+        .flat_map(|(id, all)| all.forgotten.iter().filter_map(move |path| Some((own_number(path)?, id))))
+        .max();
+    // Only the latest forgotten wait is listed, so each earlier one without a signal may have had one.
+    let with_gap = latest_forgotten.filter(|(latest, _)| {
+        let taken =
+            mailboxes().flat_map(|(_, all)| &all.signals).filter_map(|signal| signal.taken_by.as_ref());
+        let kept = BTreeSet::from_iter(taken.filter_map(own_number));
+        numbers.iter().any(|number| number <= latest && !kept.contains(number))
+    });
+    if let Some((_, owner)) = with_gap {
+        state.change_run(owner, |owner| owner.mailbox_mut().has_gap = true);
+    }
+    give_back_by_path(state, run.id, |path| {
+        number_in(path).is_some_and(|number| numbers.binary_search(&number).is_ok())
+    });
 }
 
 /// `is_chosen` gets the path from the run to the step that has taken a signal.
@@ -178,10 +212,11 @@ fn hold_for_next_try(state: &mut State, id: RunId) {
     let found = state.runs.get(&id).and_then(|run| Some((run.mailbox_for_retry()?, place_in_parent(run)?)));
     let Some((mut own, (parent, place))) = found else { return };
     own.signals.iter_mut().for_each(|signal| signal.held_for.insert(0, place));
+    let definition = definition_of(state, parent);
     state.change_run(parent, |parent| {
         let mailbox = parent.mailbox_mut();
         mailbox.signals.append(&mut own.signals);
-        mailbox.trim();
+        mailbox.trim(definition.as_deref());
     });
 }
 

@@ -3,7 +3,9 @@
 use alloc::{boxed::Box, vec::Vec};
 use serde::{Deserialize, Serialize};
 
-use crate::{Event, Json, Run, RunId, StepIx, Text, model::following::StepPath, stored::layout};
+use crate::{
+    Definition, Event, Json, Run, RunId, StepIx, StepKind, Text, model::following::StepPath, stored::layout,
+};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Mailbox {
@@ -15,7 +17,8 @@ pub struct Mailbox {
     pub has_passed_key: bool,
     /// The rules have started the run for the signals that its predecessor has left.
     pub is_successor: bool,
-    /// For each wait whose taken signals were too many to keep, the path of the latest such signal.
+    /// The paths of the taken signals that were too many to keep. Of the rounds of a loop and the waits of a function,
+    /// which may have no end, only the latest one is listed.
     pub forgotten: Vec<StepPath>,
     /// A wait is repeated whose signal was forgotten. The later signals would reach the wrong waits.
     pub has_gap: bool,
@@ -64,7 +67,7 @@ impl Mailbox {
     }
 
     /// Forgets the oldest signals that are kept only for a retry, until the others are within the limits.
-    pub(crate) fn trim(&mut self) {
+    pub(crate) fn trim(&mut self, definition: Option<&Definition>) {
         let kept = || self.signals.iter().filter(|signal| !signal.is_waiting());
         let (mut count, mut bytes) =
             (kept().count(), kept().map(|signal| signal.data.as_str().len()).sum::<usize>());
@@ -73,13 +76,32 @@ impl Mailbox {
             if leaves {
                 (count, bytes) = (count - 1, bytes - signal.data.as_str().len());
                 if let Some(path) = signal.taken_by.as_ref().filter(|_| signal.held_for.is_empty()) {
-                    let steps = |path: &StepPath| Vec::from_iter(path.iter().map(|(step, _)| *step));
-                    self.forgotten.retain(|known| steps(known) != steps(path));
-                    self.forgotten.push(path.clone());
+                    note_forgotten(&mut self.forgotten, path, definition);
                 }
             }
             !leaves
         });
+    }
+}
+
+fn note_forgotten(forgotten: &mut Vec<StepPath>, path: &StepPath, definition: Option<&Definition>) {
+    let mut block = Some(0);
+    let is_endless = Vec::from_iter(path.iter().map(|(place, _)| {
+        let step = definition.zip(block).and_then(|(all, block)| all.block(block).get(usize::from(*place)));
+        block = step.and_then(|step| match &step.kind {
+            StepKind::ForEach { block, .. } => Some(*block),
+            StepKind::Block(inner) => Some(inner.body),
+            _ => None,
+        });
+        step.is_none_or(|step| step.as_block().is_some())
+    }));
+    let is_same = |known: &&mut StepPath| {
+        let mut parts = known.iter().zip(path.iter()).zip(&is_endless);
+        known.len() == path.len() && parts.all(|((a, b), is_endless)| a == b || (*is_endless && a.0 == b.0))
+    };
+    match forgotten.iter_mut().find(is_same) {
+        Some(known) => *known = path.max(known).clone(),
+        None => forgotten.push(path.clone()),
     }
 }
 
@@ -109,10 +131,11 @@ impl Run {
         mailbox
     }
 
-    /// Whether the run has a signal or its key to hand to a step or to another run.
+    /// Whether the run has a signal or its key to hand to a step or to another run, or must fail its waits.
     pub(crate) fn has_mail(&self) -> bool {
         let has_heir = |all: &Mailbox| !all.continuations.is_empty() && !all.has_passed_key;
-        self.waiting_signals().next().is_some() || self.mailbox.as_deref().is_some_and(has_heir)
+        self.waiting_signals().next().is_some()
+            || self.mailbox.as_deref().is_some_and(|all| all.has_gap || has_heir(all))
     }
 }
 

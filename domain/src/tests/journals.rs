@@ -213,6 +213,24 @@ fn the_loser_of_a_race_gives_its_signal_back() {
 }
 
 #[test]
+fn a_wait_fails_if_the_signal_of_a_loser_is_forgotten() {
+    for (has_loser_a_signal, status) in [(true, RunStatus::Failed), (false, RunStatus::Running)] {
+        let mut cluster = started(None);
+        cluster.write(1, vec![signal("kept", None)], &[]);
+        if has_loser_a_signal {
+            cluster.signal("kept", "1");
+        }
+        for _ in 0..10 {
+            cluster.write(1, vec![signal("large", None)], &[]);
+            cluster.signal("large", &"1".repeat(60_000));
+        }
+        cluster.write(1, vec![done("1"), signal("kept", Some(MINUTE))], &[1]);
+        let code = cluster.run(1).error.as_ref().map(|failure| &*failure.code);
+        assert_eq!((cluster.run(1).status, code), (status, has_loser_a_signal.then_some("SIGNAL_FORGOTTEN")));
+    }
+}
+
+#[test]
 fn any_answer_wakes_a_function_and_leaves_its_other_questions_open() {
     let mut cluster = started(None);
     cluster.write(1, vec![ask(DAY), ask(2 * DAY), sleep(3 * DAY)], &[]);

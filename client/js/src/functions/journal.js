@@ -95,12 +95,19 @@ export class Journal {
   }
 
   /**
-   * The numbers of the `waiting` entries below a branch, except those that an inner race has dropped.
+   * The numbers of the `waiting` entries below a branch that are open or have taken a signal, except those that an
+   * inner race has dropped.
    * @param {string} prefix
    */
   waitsBelow(prefix) {
     const entries = this.#waitsByBranch.get(prefix) ?? [];
-    return entries.filter(({ key }) => this.racesLostBy(key).length === 0).map(({ number }) => number);
+    return entries
+      .filter(({ key, kind }) => {
+        const state = this.last(key)?.state;
+        const matters = state === 'waiting' || (kind === 'signal' && state === 'completed');
+        return matters && this.racesLostBy(key).length === 0;
+      })
+      .map(({ number }) => number);
   }
 
   /**

@@ -217,7 +217,7 @@ fn ended(task: TaskId, wait: &OpenWait, state: EntryState) -> Event {
 }
 
 impl TaskJournal {
-    pub(crate) fn awaits_signal(&self, name: &Text) -> bool {
-        self.waits.iter().any(|wait| matches!(&wait.awaited, Awaited::Signal(wanted) if wanted == name))
+    pub(crate) fn awaits_signal(&self, is_named: &dyn Fn(&Text) -> bool) -> bool {
+        self.waits.iter().any(|wait| matches!(&wait.awaited, Awaited::Signal(wanted) if is_named(wanted)))
     }
 }

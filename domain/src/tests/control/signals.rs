@@ -205,7 +205,24 @@ fn only_the_newest_taken_signals_are_kept_for_a_retry() {
             signals: [vec![signal(bytes, false)], vec![signal(bytes, true); count]].concat(),
             ..Mailbox::default()
         };
-        mailbox.trim();
+        mailbox.trim(None);
         assert_eq!((mailbox.signals.len(), mailbox.signals[0].is_waiting()), (1 + kept, true));
     }
+}
+
+#[test]
+fn a_forgotten_signal_is_listed_for_each_item_but_only_for_the_latest_round() {
+    let (items, item, index) = ("three".into(), "item".into(), "index".into());
+    let each =
+        StepKind::ForEach { items, block: 1, item, index, key: None, parallel_max: 3, fail_fast: true };
+    let definition =
+        workflow(vec![vec![step("each", &[], each), block("loop", &[], body(1))], vec![wait("go", &[])]]);
+    let taken = |place, index| Signal {
+        taken_by: Some([(place, index), (0, 0)].into()),
+        ..Signal::new("go".into(), "1".repeat(Mailbox::KEPT_BYTES_MAX + 1).into(), false)
+    };
+    let mut mailbox =
+        Mailbox { signals: vec![taken(0, 0), taken(0, 1), taken(1, 5), taken(1, 4)], ..Mailbox::default() };
+    mailbox.trim(Some(&definition));
+    assert_eq!(Vec::from_iter(mailbox.forgotten.iter().map(|path| path[0])), [(0, 0), (0, 1), (1, 5)]);
 }

@@ -63,7 +63,7 @@ class Journal:
             for fork, position in forks_above(key):
                 self._waits[fork][self.read] = position
         elif kind == "race" and state == "completed":
-            for number in self.waits_of_losers(key, entry.get("value", 0)):
+            for number in self._below_losers(key, entry.get("value", 0)):
                 for fork, _ in forks_above(self._wait_keys.pop(number)):
                     del self._waits[fork][number]
 
@@ -101,7 +101,15 @@ class Journal:
         return bool(self.latest[race].get("earlier")) and winner in self._failed.get(race, ())
 
     def waits_of_losers(self, race: str, winner: int) -> list[int]:
-        """Returns the `drop` of a race."""
+        """Returns the `drop` of a race: the waits that are open, or have taken a signal."""
+        latest = ((number, self.latest[self._wait_keys[number]]) for number in self._below_losers(race, winner))
+        return [
+            number
+            for number, entry in latest
+            if entry["state"] == "waiting" or (entry["kind"], entry["state"]) == ("signal", "completed")
+        ]
+
+    def _below_losers(self, race: str, winner: int) -> list[int]:
         return [number for number, position in self._waits.get(race, {}).items() if position != str(winner)]
 
     def _has_dependent(self, failed: Entry) -> bool:
