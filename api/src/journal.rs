@@ -180,6 +180,9 @@ pub struct JournalPage {
     /// Why the function should clean up and end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopping: Option<String>,
+    /// Whether the run is paused, so that the function should begin no further step. Only `POST` reports it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub paused: bool,
 }
 
 /// One entry of a journal. Of the entries with one key, the last one counts.

@@ -393,3 +393,27 @@ def test_a_function_does_not_wait_for_a_signal_that_cannot_be_sent(orc, name):
 
     with Worker([waits]), pytest.raises(NotCompletedError, match="at most 128 bytes"):
         orc.runs.start(waits.definition).result(PATIENCE)
+
+
+def test_a_paused_function_begins_no_further_step(orc, name):
+    paid, is_paused = [], threading.Event()
+
+    def pay(number):
+        paid.append(number)
+        assert is_paused.wait(PATIENCE)
+
+    @function(name, retries=0)
+    async def payroll(_, flow):
+        for number in range(3):
+            await flow.step("pay", pay, number)
+
+    with Worker([payroll]):
+        run = orc.runs.start(payroll.definition)
+        until(lambda: paid)
+        orc.request("POST", f"/runs/{run.id}/pause")
+        is_paused.set()
+        until(lambda: run.get().steps[0].raw["component"] is None)
+        assert paid == [0]
+        orc.request("POST", f"/runs/{run.id}/resume")
+        run.result(PATIENCE)
+    assert paid == [0, 1, 2]

@@ -114,11 +114,12 @@ pub(super) struct Engine {
 }
 
 impl Engine {
-    /// The exit that leaves the next step with effects to another worker, if this one drains. A task that parks before
-    /// the end of its journal returns to its queue at once.
-    pub(super) fn handover(&self) -> Option<Exit> {
+    /// The exit before a step that must not begin: any step of a paused run, or one with effects on a worker that drains.
+    /// A task that parks before the end of its journal returns to its queue at once.
+    pub(super) fn handover(&self, has_effects: bool) -> Option<Exit> {
         let (seen, replay) = (self.ctx.journal_length(), self.replay.lock());
-        let may_leave = self.host.is_leaving() && replay.stopping.is_none() && replay.read > seen;
+        let must_leave = replay.is_paused || (has_effects && self.host.is_leaving());
+        let may_leave = must_leave && replay.stopping.is_none() && replay.read > seen;
         may_leave.then_some(Exit::Parked { seen })
     }
 }

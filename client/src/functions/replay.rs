@@ -26,6 +26,8 @@ pub(super) struct Replay {
     /// The time of the last entry. The cluster's clock is no earlier.
     pub(super) read_at: Timestamp,
     pub(super) stopping: Option<String>,
+    /// Whether the run was paused when the cluster last answered.
+    pub(super) is_paused: bool,
     /// The number and the input of a `restart` that no execution has begun with.
     pub(super) restart: Option<(u32, Raw)>,
     /// A key of the last write, until its entry is read.
@@ -81,7 +83,7 @@ pub(super) enum Awaited {
 impl Replay {
     /// Adds the entries that are new, and wakes their calls. A read and a write may return the same entries.
     pub(super) fn absorb(&mut self, page: JournalPage) {
-        self.length = self.length.max(page.length);
+        (self.length, self.is_paused) = (self.length.max(page.length), page.paused);
         self.stopping = self.stopping.take().or(page.stopping);
         for entry in page.entries {
             if entry.number > self.read {

@@ -154,10 +154,10 @@ impl<'a> Plan<'a> {
 
     async fn execute(&mut self, flow: &Flow, mut entry: NewEntry) -> JournalEntry {
         entry.begun_after = flow.engine.replay.lock().begun_after(&entry.key);
+        if let Some(exit) = flow.engine.handover(self.has_effects) {
+            return flow.halt(exit).await;
+        }
         if self.has_effects {
-            if let Some(exit) = flow.engine.handover() {
-                return flow.halt(exit).await;
-            }
             let started = flow.write_begun(entry.clone()).await;
             if started.state != EntryState::Started {
                 return started;

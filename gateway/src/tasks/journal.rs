@@ -64,10 +64,12 @@ pub async fn sync(gateway: Arc<Gateway>, call: Call) -> Answered {
         }
     };
     // After the attempt's end, the journal may have been deleted.
-    if gateway.cluster.task(&task).is_none_or(|task| !task.is_current(token)) {
+    let Some(current) = gateway.cluster.task(&task).filter(|task| task.is_current(token)) else {
         return Err(Rejection::StaleAttempt { task, token }.into());
-    }
-    Ok(Reply::json(&page?))
+    };
+    let mut page = page?;
+    page.paused = current.held;
+    Ok(Reply::json(&page))
 }
 
 /// `GET`

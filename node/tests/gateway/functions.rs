@@ -295,6 +295,25 @@ async fn a_deployment_interrupts_no_step_with_effects() {
 }
 
 #[tokio::test]
+async fn a_paused_function_begins_no_further_step() {
+    let (orc, done) = (client().await, Done::default());
+    let (steps, pauser) = (done.clone(), orc.clone());
+    let function = Function::new("fn-paused", async move |flow: &mut Flow, (): ()| {
+        let id = flow.ctx().run_id().expect("the function has a run").to_owned();
+        flow.step("pause", (), async |()| Ok(pauser.runs().handle(&id).pause(None).await.is_ok())).await?;
+        flow.step("pay", "pay", async |work| steps.add(work).await).await
+    });
+    let _worker = serve(&orc, &function);
+    let run = start(&orc, &function).await;
+    let waits =
+        || async { run.get().await.ok()?.steps[0].waiting_for.clone().filter(|why| why.reason == "pause") };
+    until(waits).await;
+    assert!(done.list().is_empty());
+    run.resume(None).await.expect("the run resumes");
+    assert_eq!(output(&run).await, 1);
+}
+
+#[tokio::test]
 async fn a_long_journal_is_read_in_pages_and_a_draining_worker_parks_it() {
     let orc = client().await;
     let function = Function::new("fn-long", async |flow: &mut Flow, (): ()| {

@@ -39,7 +39,7 @@
  */
 
 /** @typedef {{ after: number, entries?: NewEntry[], drop?: number[], wait?: number }} SyncRequest */
-/** @typedef {{ entries: JournalEntry[], length: number, open?: number[], stopping?: string }} JournalPage */
+/** @typedef {{ entries: JournalEntry[], length: number, open?: number[], stopping?: string, paused?: boolean }} JournalPage */
 
 export const VALUE_BYTES_MAX = 256 * 1024;
 export const KEY_BYTES_MAX = 512;

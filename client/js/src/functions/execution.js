@@ -197,13 +197,15 @@ export class Execution {
   }
 
   /**
-   * The ending that leaves the next step with effects to another worker, if this one drains.
+   * The ending before any step of a paused run, or before a step with effects on a worker that drains.
+   * @param {boolean} hasEffects
    * @returns {Outcome | undefined}
    */
-  handover() {
-    const { seen, inherited, stopping } = this.journal;
+  handover(hasEffects) {
+    const { seen, inherited, stopping, isPaused } = this.journal;
+    const mustLeave = isPaused || (hasEffects && this.host.isLeaving?.());
     // A task that parks before the end of its journal returns to its queue at once.
-    const mayLeave = this.host.isLeaving?.() && stopping === undefined && seen > inherited;
+    const mayLeave = mustLeave && stopping === undefined && seen > inherited;
     return mayLeave ? { type: 'parked', seen: inherited } : undefined;
   }
 

@@ -33,6 +33,8 @@ export class Journal {
   restart;
   /** Why the function should clean up and end. @type {string | undefined} */
   stopping;
+  /** Whether the run was paused when the cluster last answered. */
+  isPaused = false;
   /** The number of the `started` or `waiting` entry of each step with effects, call and wait for a signal. @type {Map<string, number>} */
   begun = new Map();
   #host;
@@ -208,6 +210,7 @@ export class Journal {
       entries.push(...page.entries);
     }
     this.stopping ??= page.stopping;
+    this.isPaused = page.paused ?? false;
     // A poll and a write overlap, so an entry can arrive twice.
     for (const entry of entries) if (entry.number > this.seen) this.#add(entry);
     return entries;

@@ -41,9 +41,9 @@ export async function runStep(branch, { name, work, args }, options) {
   });
   const entry = await branch.record(call, async (write, key) => {
     const run = async () => write(await attemptAll(branch, key, async () => work(...args), policy));
-    if (!options.effects) return run();
-    const handover = branch.execution.handover();
+    const handover = branch.execution.handover(Boolean(options.effects));
     if (handover) return branch.execution.suspend(handover);
+    if (!options.effects) return run();
     branch.effectCount++;
     const started = await write({ state: 'started' });
     const ended = started.state === 'started' ? await run() : started;

@@ -139,6 +139,14 @@ describe('a function in an attempt', BOUNDED, () => {
     assert.deepEqual([wait, seen, linesOf(journal)], ['journal', 0, ['pay#0 started', 'pay#0 completed']]);
   });
 
+  it('a pause of its run parks it before its next step', async (t) => {
+    const intercept = async (_, send) => ({ ...(await send()), paused: true });
+    const body = async (flow) => [await flow.step('a', one), await flow.step('b', one)];
+    const { result, journal } = start(t, body, { intercept });
+    const { wait, seen } = await result;
+    assert.deepEqual([wait, seen, linesOf(journal)], ['journal', 0, ['a#0 completed']]);
+  });
+
   it('a handler gets one flow', async (t) => {
     const handler = (_task, context) => withFlow(context, one).then(() => withFlow(context, one));
     assert.match((await start(t, undefined, { handler }).result).error.message, /only once/);

@@ -312,13 +312,14 @@ class Execution:
             self.fail(self.suspension)
         self.notify()
 
-    def handover(self) -> SuspendedError | None:
-        """Returns the ending that leaves the next step with effects to another worker, if this one drains."""
+    def handover(self, has_effects: bool) -> SuspendedError | None:
+        """Returns the ending before any step of a paused run, or before a step with effects on a worker that drains."""
         host, journal = self.host, self.journal
-        if not (host.leaving and host.leaving.is_set() and host.context.run_id) or journal.stopping is not None:
+        is_leaving = has_effects and host.leaving and host.leaving.is_set() and host.context.run_id
+        if not (is_leaving or journal.is_paused) or journal.stopping is not None:
             return None
         # A task that parks before the end of its journal returns to its queue at once.
-        parked = SuspendedError(PARKED, "the function's worker drains", wait="journal", seen=journal.inherited)
+        parked = SuspendedError(PARKED, "the run is paused, or its worker drains", wait="journal", seen=journal.inherited)
         return parked if journal.read > journal.inherited else None
 
     def diverge(self, doubt: Doubt) -> None:
@@ -372,6 +373,7 @@ class Execution:
     async def _read_to_end(self, page: Page) -> None:
         while True:
             self.journal.stopping = self.journal.stopping or page.get("stopping")
+            self.journal.is_paused = page.get("paused", False)
             for entry in page["entries"]:
                 # A read that overlaps a write brings the same entries.
                 if entry["number"] > self.journal.read:

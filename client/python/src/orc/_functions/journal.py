@@ -19,6 +19,7 @@ class Journal:
         entry_count: How many entries a replay has to read.
         restart: The entry with which the journal begins, if the function has restarted.
         stopping: Why the function should clean up and end.
+        is_paused: Whether the run was paused when the cluster last answered.
         begun: The number of the `started` or `waiting` entry of each step with effects, call and wait for a signal.
     """
 
@@ -26,6 +27,7 @@ class Journal:
         self.read = 0
         self.inherited = 0
         self.stopping: str | None = None
+        self.is_paused = False
         self._begin(None)
 
     def _begin(self, restart: Entry | None) -> None:

@@ -41,9 +41,9 @@ async def run_step(branch: Branch, key: str, step: Step) -> Any:
     """Returns the recorded result of a step, and executes the step if there is none."""
 
     async def begin(head: Fields) -> None:
+        if handover := branch.execution.handover(step.has_effects):
+            await branch.suspend(handover)
         if step.has_effects:
-            if handover := branch.execution.handover():
-                await branch.suspend(handover)
             await branch.write({**head, "state": "started"})
         if not step.has_effects or branch.execution.journal.latest[key]["state"] == "started":
             await branch.write({**head, **await _outcome(branch, key, step, convert)})
