@@ -417,3 +417,15 @@ def test_a_paused_function_begins_no_further_step(orc, name):
         orc.request("POST", f"/runs/{run.id}/resume")
         run.result(PATIENCE)
     assert paid == [0, 1, 2]
+
+
+def test_a_function_does_not_restart_with_a_hidden_secret(orc, name):
+    @function(name, retries=0)
+    async def poll(given, flow):
+        if "round" not in given:
+            await flow.restart({**given, "round": 2})
+
+    orc.request("PUT", "/secrets/POLL_TOKEN", body={"value": "a-long-private-value"})
+    steps = [{"id": "main", "action": name, "with": {"token": "${{ secrets.POLL_TOKEN }}"}}]
+    with Worker([poll]), pytest.raises(NotCompletedError, match="its input has a secret"):
+        orc.runs.start({"name": name, "steps": steps}).result(PATIENCE)

@@ -1,6 +1,6 @@
 //! `/tasks/{id}/journal`: an attempt writes and reads its journal, and a person reads it.
 
-use std::{sync::Arc, time::Duration};
+use std::{borrow::Cow, sync::Arc, time::Duration};
 
 use orc_api::{
     codes,
@@ -217,8 +217,11 @@ fn content_of(given: &wire::NewEntry, redaction: &mut Redaction<'_>) -> Result<N
     let name = || given.name.as_deref().map(Into::into).ok_or(Unfit::Malformed);
     Ok(match (&given.kind, &given.state) {
         (Kind::Step, State::Started) => NewEntry::Known(EntryState::Started),
-        (Kind::Step | Kind::Race | Kind::Restart, State::Completed) => {
-            NewEntry::Known(EntryState::Completed(value_of(given, redaction)?))
+        (Kind::Step | Kind::Race, State::Completed) => {
+            NewEntry::Known(EntryState::Completed(redaction.result(&value_of(given)?, "recorded value")))
+        }
+        (Kind::Restart, State::Completed) => {
+            NewEntry::Known(EntryState::Completed(input_of(given, redaction)?))
         }
         (_, State::Failed) => NewEntry::Known(EntryState::Failed(redacted_failure(
             redaction,
@@ -238,7 +241,7 @@ fn content_of(given: &wire::NewEntry, redaction: &mut Redaction<'_>) -> Result<N
             return Err(Unfit::Content(codes::INVALID_PAYLOAD, why));
         }
         (Kind::Signal, State::Waiting) => NewEntry::Signal { name: name()?, timeout: duration },
-        (Kind::Call, State::Waiting) => NewEntry::Call { name: name()?, input: value_of(given, redaction)? },
+        (Kind::Call, State::Waiting) => NewEntry::Call { name: name()?, input: input_of(given, redaction)? },
         (Kind::Ask, State::Waiting) => {
             let question = given.question.as_ref().ok_or(Unfit::Malformed)?;
             let shown = super::questions::shown(question, redaction);
@@ -253,7 +256,18 @@ fn content_of(given: &wire::NewEntry, redaction: &mut Redaction<'_>) -> Result<N
     })
 }
 
-fn value_of(given: &wire::NewEntry, redaction: &mut Redaction<'_>) -> Result<Json, Unfit> {
+/// The journal stores no secret, and work must not begin with asterisks in its place.
+fn input_of(given: &wire::NewEntry, redaction: &Redaction<'_>) -> Result<Json, Unfit> {
+    let json = value_of(given)?;
+    if redaction.changes_result(&json) {
+        let why = "its input has a secret, which the journal cannot store: let the step in `calls` name the secret, or \
+                   read it from the worker's environment";
+        return Err(Unfit::Content(codes::INVALID_PAYLOAD, why.to_owned()));
+    }
+    Ok(Json::from(&*json))
+}
+
+fn value_of(given: &wire::NewEntry) -> Result<Cow<'_, str>, Unfit> {
     let json = given.value.as_ref().map_or("null", |value| value.get());
     if json.len() > VALUE_BYTES_MAX {
         let why = format!(
@@ -262,6 +276,5 @@ fn value_of(given: &wire::NewEntry, redaction: &mut Redaction<'_>) -> Result<Jso
         );
         return Err(Unfit::Content("RESULT_TOO_LARGE", why));
     }
-    let json = readable(json).map_err(|why| Unfit::Content(codes::INVALID_OUTPUT, why))?;
-    Ok(redaction.result(&json, "recorded value"))
+    readable(json).map_err(|why| Unfit::Content(codes::INVALID_OUTPUT, why))
 }

@@ -158,6 +158,10 @@ impl Redaction<'_> {
         self.json(&serde_json::Value::from(text).to_string()).is_some()
     }
 
+    pub fn changes_result(&self, json: &str) -> bool {
+        self.json(json).is_some()
+    }
+
     /// Redacts a result, and adds a notice for each changed field. `noun` says what the fields are.
     pub fn result(&mut self, json: &str, noun: &str) -> Json {
         let Some(redacted) = self.json(json) else { return Json::from(json) };
