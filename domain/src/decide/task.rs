@@ -337,7 +337,9 @@ pub(super) fn cancelled(task: &Task) -> Option<Vec<Event>> {
 
 /// Ends a task that failed permanently and was not cancelled. A standalone task goes to the dead-letter list.
 pub(super) fn gave_up(state: &State, task: &Task, outcome: StepOutcome) -> Vec<Event> {
-    if let Some(events) = seal::ended(task, outcome.failure()).or_else(|| journal::cancelled(state, task)) {
+    if let Some(events) =
+        seal::ended(task, outcome.failure()).or_else(|| journal::cancelled(state, task, outcome.failure()))
+    {
         return events;
     }
     let doubted = outcome.failure().and_then(|failure| seal::after_restart(state, task, failure));

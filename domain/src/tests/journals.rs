@@ -106,6 +106,10 @@ impl Cluster {
         TaskId::Step(self.journal(1).children(0).nth(place).expect("the call has started").0, 0)
     }
 
+    fn step_message(&self) -> &str {
+        &self.run(1).steps[0].error.as_ref().expect("the step has ended without success").message
+    }
+
     fn cancel_function(&mut self) {
         self.ok(Command::CancelRun { run: run_id(1), reason: "enough".into() });
     }
@@ -322,6 +326,19 @@ fn a_wait_that_crosses_the_cancel_is_cancelled_and_the_cleanup_has_a_limit() {
     cluster.park(3);
     cluster.pass(MINUTE);
     assert_eq!(cluster.run(1).status, RunStatus::Cancelled);
+    assert_eq!(cluster.step_message(), "enough; its cleanup did not end within `cancelGrace`");
+}
+
+#[test]
+fn a_cancelled_function_names_a_failure_of_its_cleanup() {
+    for (code, is_named) in [("CANCELLED", false), ("ROLLBACK_FAILED", true)] {
+        let mut cluster = started(Some(MINUTE));
+        cluster.write(1, vec![done("1")], &[]);
+        cluster.cancel_function();
+        cluster.fail_for_good(step_task(1, 0), code, "null");
+        assert_eq!(cluster.run(1).status, RunStatus::Cancelled);
+        assert_eq!(cluster.step_message().contains(&format!("its cleanup failed with {code}")), is_named);
+    }
 }
 
 #[test]

@@ -118,9 +118,17 @@ pub(super) fn cancel(context: StepContext<'_>, reason: &Text) -> Vec<Event> {
 }
 
 /// The outcome of a function that fails while it cleans up.
-pub(super) fn cancelled(state: &State, task: &Task) -> Option<Vec<Event>> {
-    let stopping = state.journal_of(task.id)?.stopping.as_ref()?;
-    Some(vec![task::ended(task.id, StepOutcome::Cancelled(stopping.reason.clone()))])
+pub(super) fn cancelled(state: &State, task: &Task, failure: Option<&Failure>) -> Option<Vec<Event>> {
+    let reason = &state.journal_of(task.id)?.stopping.as_ref()?.reason;
+    // A function that has cleaned up ends by throwing the cancellation again.
+    let reason = match failure.filter(|failure| &*failure.code != "CANCELLED") {
+        Some(failure) => {
+            let Failure { code, message } = failure.clone().cut(Failure::HISTORY_BYTES_MAX);
+            format!("{reason}; its cleanup failed with {code}: {message}").into()
+        }
+        None => reason.clone(),
+    };
+    Some(vec![task::ended(task.id, StepOutcome::Cancelled(reason))])
 }
 
 /// Ends the timers and the waits for signals whose time has come, and a cleanup that takes too long.
@@ -131,7 +139,8 @@ pub(super) fn due(state: &State, run: &Run, place: StepIx) -> Vec<Event> {
         journal.stopping.as_ref().filter(|stop| stop.until.is_some_and(|until| until <= now))
     {
         let over = JournalChange::Stopping(Stopping { until: None, ..Stopping::clone(stopping) });
-        return [vec![over.of(id)], task::wind_down(state, id, &stopping.reason)].concat();
+        let reason = format!("{}; its cleanup did not end within `cancelGrace`", stopping.reason).into();
+        return [vec![over.of(id)], task::wind_down(state, id, &reason)].concat();
     }
     let mut late =
         Vec::from_iter(journal.waits.iter().filter(|wait| wait.until.is_some_and(|until| until <= now)));
