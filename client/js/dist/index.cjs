@@ -2591,6 +2591,10 @@ function throughJson(value, subject, { code = "INVALID_PAYLOAD", isStored = fals
   return JSON.parse(json.replace(ESCAPES, (found) => found === "\\\\" ? found : "\uFFFD"));
 }
 __name(throughJson, "throughJson");
+function copied(value) {
+  return typeof value === "object" ? JSON.parse(JSON.stringify(value)) : value;
+}
+__name(copied, "copied");
 function millisOf(duration, subject) {
   if (typeof duration === "number" && Number.isSafeInteger(Math.ceil(duration)))
     return Math.max(0, Math.ceil(duration));
@@ -2603,6 +2607,14 @@ function millisOf(duration, subject) {
   throw misuse(`${subject} is ${shown}, but must be milliseconds, or text such as "30s" or "7d"`);
 }
 __name(millisOf, "millisOf");
+function checked2(subject, options, known = ["key"]) {
+  if (kindOf(options) !== "Object")
+    throw misuse(`the options of ${subject} must be an object with ${known.join(", ")}`);
+  const unknown = Object.keys(options).find((field) => !known.includes(field));
+  if (unknown) throw misuse(`${subject} has no option \`${unknown}\`: use ${known.join(", ")}`);
+  return options;
+}
+__name(checked2, "checked");
 function bytesOf(text) {
   return encoder.encode(text).length;
 }
@@ -2883,6 +2895,8 @@ var Branch = class {
   lastResult = 0;
   /** Set when a race is about to stop this branch. */
   isLosing = false;
+  /** How many of its steps with effects have begun, and have no recorded result yet. */
+  effectCount = 0;
   /** @type {Branch | undefined} */
   #parent;
   /** @type {Set<Branch>} */
@@ -2984,7 +2998,7 @@ var Branch = class {
     const position = isKeyed ? void 0 : this.#countedCount++;
     if (!this.isStopped && !isScouting) host.observe?.({ prefix: this.prefix, key, kind, digest, position });
     this.#check(key, call, entry);
-    if (this.isStopped) return never();
+    if (this.isStopped || this.execution.suspension) return never();
     if (entry) this.execution.unreached.reach(entry);
     this.#open.set(key, isKeyed);
     this.#update();
@@ -3030,7 +3044,7 @@ var Branch = class {
     if (entry.earlier && (state === "failed" || state === "cancelled")) this.execution.keptFailures.push(key);
     if (state === "cancelled")
       throw new StepError(key, { message: "cancelled", ...error, code: "CANCELLED" });
-    if (state === "completed" || state === "timedOut") return entry;
+    if (state === "completed" || state === "timedOut") return { ...entry, value: copied(entry.value) };
     throw new StepError(key, error ?? { code: "INTERNAL", message: `${key} has the state ${state}` });
   }
   /**
@@ -3159,7 +3173,7 @@ var Branch = class {
       await this.outlastDoubts();
       await this.beforeWork();
     }
-    if (execution.isDry) return never();
+    if (execution.isDry || execution.suspension) return never();
     const write = this.#writer(key, call, unreached.begunAfter(key));
     if (journal.stopping === void 0 || this.hasThrown || call.ignoresStop) return begin(write, key);
     return write({ state: "cancelled", error: { code: "CANCELLED", message: journal.stopping } });
@@ -3344,6 +3358,7 @@ async function decide(parent, key, codes) {
   await Promise.race(codes.map(run));
   for (const branch of branches) branch.isLosing = true;
   await parent.work(nextTurn());
+  if (parent.execution.suspension) return never();
   const rank = /* @__PURE__ */ __name((position2) => branches[position2].lastResult, "rank");
   ended.sort((one, other) => rank(one.position) - rank(other.position) || one.position - other.position);
   const [{ position, result }] = ended;
@@ -3378,6 +3393,7 @@ __name(unwrap, "unwrap");
 
 // src/functions/step.js
 init_errors();
+var POLICY_FIELDS = ["limit", "delay", "backoff", "maxDelay", "jitter", "on", "nonRetryable"];
 async function runStep(branch, { name, work, args }, options) {
   if (typeof work !== "function")
     throw misuse(`the step ${name} needs a function, as in \`flow.step(name, send, [user])\``);
@@ -3394,11 +3410,15 @@ async function runStep(branch, { name, work, args }, options) {
     }
   );
   const entry = await branch.record(call, async (write, key) => {
-    if (options.effects) {
-      const started = await write({ state: "started" });
-      if (started.state !== "started") return started;
-    }
-    return write(await attemptAll(branch, key, async () => work(...args), policy));
+    const run = /* @__PURE__ */ __name(async () => write(await attemptAll(branch, key, async () => work(...args), policy)), "run");
+    const handover = branch.execution.handover(Boolean(options.effects));
+    if (handover) return branch.execution.suspend(handover);
+    if (!options.effects) return run();
+    branch.effectCount++;
+    const started = await write({ state: "started" });
+    const ended = started.state === "started" ? await run() : started;
+    branch.effectCount--;
+    return ended;
   });
   return entry.value ?? null;
 }
@@ -3417,6 +3437,8 @@ async function attemptAll(branch, key, work, policy) {
       const isPlain = isTaskError(thrown) && thrown.cause === void 0;
       const text = isPlain ? `${error.code}: ${error.message}` : traceOf(thrown);
       host.context.log(`${key} failed in attempt ${attempt}: ${text}`);
+      if (!policy.hasEffects && Object.values(noVerdictOf(findTaskError(thrown))).some(Boolean))
+        return branch.execution.suspend({ type: "aborted", error: thrown });
       if (attempt >= policy.limit || !error.retryable || !policy.allows(error.code))
         return { state: "failed", error };
       await branch.work(host.pause(retryAfter ?? policy.pauseAfter(attempt), branch.abortSignal));
@@ -3425,13 +3447,14 @@ async function attemptAll(branch, key, work, policy) {
 }
 __name(attemptAll, "attemptAll");
 function policyOf(name, { retry = {}, effects }) {
-  const given = typeof retry === "object" ? retry : { limit: retry };
+  const given = typeof retry === "object" ? checked2(`\`retry\` of ${name}`, retry, POLICY_FIELDS) : { limit: retry };
   const { limit = effects ? 1 : 3, backoff: backoff2 = 2, jitter = true, on, nonRetryable } = given;
   if (!(limit >= 1)) throw misuse(`the step ${name} has ${limit} attempts, but needs at least 1`);
   const delay = millisOf(given.delay ?? 1e3, `the delay of ${name}`);
   const delayMax = millisOf(given.maxDelay ?? Math.max(delay, 6e4), `the \`maxDelay\` of ${name}`);
   return {
     limit,
+    hasEffects: Boolean(effects),
     allows: /* @__PURE__ */ __name((code) => (on?.includes(code) ?? true) && !nonRetryable?.includes(code), "allows"),
     pauseAfter: /* @__PURE__ */ __name((attempt) => Math.min(delay * backoff2 ** (attempt - 1), delayMax) * (jitter ? 0.5 + Math.random() / 2 : 1), "pauseAfter")
   };
@@ -3509,7 +3532,8 @@ var Flow = class _Flow {
    * @param {KeyOption} [options]
    * @returns {Promise<Values<All>>}
    */
-  async all(name, branches, { key } = {}) {
+  async all(name, branches, options = {}) {
+    const { key } = checked2(name, options);
     const codes = codesOf(name, branches);
     const values = await runAll(this.#branch, { name, key, codes }, codes.length);
     const named = /* @__PURE__ */ __name(() => Object.fromEntries(Object.keys(branches).map((field, at) => [field, values[at]])), "named");
@@ -3527,7 +3551,8 @@ var Flow = class _Flow {
    * @param {KeyOption & { concurrency?: number }} [options] By default, all branches run at once.
    * @returns {Promise<Awaited<Value>[]>}
    */
-  async map(name, items, body, { key, concurrency = Number.POSITIVE_INFINITY } = {}) {
+  async map(name, items, body, options = {}) {
+    const { key, concurrency = Number.POSITIVE_INFINITY } = checked2(name, options, ["key", "concurrency"]);
     if (typeof items?.[Symbol.iterator] !== "function" || typeof body !== "function")
       throw misuse(`${name} needs a list and a function, as in \`flow.map(name, items, body)\``);
     if (!(concurrency >= 1))
@@ -3550,7 +3575,8 @@ var Flow = class _Flow {
    * @param {KeyOption} [options]
    * @returns {Promise<Winner<All>>}
    */
-  async race(name, branches, { key } = {}) {
+  async race(name, branches, options = {}) {
+    const { key } = checked2(name, options);
     const codes = codesOf(name, branches);
     if (codes.length === 0) throw misuse(`the race ${name} needs at least one branch`);
     const { position, value } = await runRace(this.#branch, { name, key, codes });
@@ -3567,7 +3593,8 @@ var Flow = class _Flow {
    * @param {KeyOption} [options]
    * @returns {Promise<void>}
    */
-  async sleep(name, duration, { key } = {}) {
+  async sleep(name, duration, options = {}) {
+    const { key } = checked2(name, options);
     const millis = millisOf(duration, `the duration in \`flow.sleep(${JSON.stringify(name)}, duration)\``);
     await this.#branch.record(
       { name, kind: "sleep", key },
@@ -3595,7 +3622,8 @@ var Flow = class _Flow {
    * @param {KeyOption & { timeout?: Duration }} [options]
    * @returns {Promise<{ data: any } | undefined>}
    */
-  async signal(name, { key, timeout } = {}) {
+  async signal(name, options = {}) {
+    const { key, timeout } = checked2(name, options, ["key", "timeout"]);
     const duration = timeout === void 0 ? void 0 : millisOf(timeout, `the timeout of the signal ${name}`);
     const entry = await this.#branch.record(
       { name, kind: "signal", key },
@@ -3614,7 +3642,8 @@ var Flow = class _Flow {
    * @param {KeyOption} [options]
    * @returns {Promise<Output>}
    */
-  async call(name, input = {}, { key } = {}) {
+  async call(name, input = {}, options = {}) {
+    const { key } = checked2(name, options);
     const value = throughJson(input, `the input of the call ${name}`, { isStored: true });
     if (kindOf(value) !== "Object") throw misuse(`the input of the call ${name} must be an object`);
     const entry = await this.#branch.record(
@@ -3646,7 +3675,8 @@ var Flow = class _Flow {
    * @param {KeyOption} [options]
    * @returns {Promise<void>}
    */
-  spend(usd, { key } = {}) {
+  async spend(usd, options = {}) {
+    const { key } = checked2("spend", options);
     return this.#branch.execution.meter.spend(this.#branch, usd, key);
   }
   /**
@@ -3722,12 +3752,16 @@ var Journal = class {
   }
   /** The number of the last entry that was read. */
   seen = 0;
+  /** The number of the last entry when the attempt began. */
+  inherited = 0;
   /** The number of entries since the last restart. */
   size = 0;
   /** The entry with which the journal begins, if it is a restart. @type {JournalEntry | undefined} */
   restart;
   /** Why the function should clean up and end. @type {string | undefined} */
   stopping;
+  /** Whether the run was paused when the cluster last answered. */
+  isPaused = false;
   /** The number of the `started` or `waiting` entry of each step with effects, call and wait for a signal. @type {Map<string, number>} */
   begun = /* @__PURE__ */ new Map();
   #host;
@@ -3754,6 +3788,7 @@ var Journal = class {
   /** Reads the whole journal, and forgets the entries that a retry of the run does again. */
   async load() {
     const earlier = (await this.#sync({ after: 0 }, this.#signal)).filter((entry) => entry.earlier);
+    this.inherited = this.seen;
     const isRepeated = repeatedAfterRetry(earlier);
     for (const entry of earlier)
       if (this.last(entry.key) === entry && isRepeated(entry)) this.#lastByKey.delete(entry.key);
@@ -3782,12 +3817,17 @@ var Journal = class {
     });
   }
   /**
-   * The numbers of the `waiting` entries below a branch, except those that an inner race has dropped.
+   * The numbers of the `waiting` entries below a branch that are open or have taken a signal, except those that an
+   * inner race has dropped.
    * @param {string} prefix
    */
   waitsBelow(prefix) {
     const entries = this.#waitsByBranch.get(prefix) ?? [];
-    return entries.filter(({ key }) => this.racesLostBy(key).length === 0).map(({ number }) => number);
+    return entries.filter(({ key, kind }) => {
+      const state = this.last(key)?.state;
+      const matters = state === "waiting" || kind === "signal" && state === "completed";
+      return matters && this.racesLostBy(key).length === 0;
+    }).map(({ number }) => number);
   }
   /**
    * The recorded races that have a call below a loser.
@@ -3877,6 +3917,7 @@ var Journal = class {
       entries.push(...page.entries);
     }
     this.stopping ??= page.stopping;
+    this.isPaused = page.paused ?? false;
     for (const entry of entries) if (entry.number > this.seen) this.#add(entry);
     return entries;
   }
@@ -4416,6 +4457,8 @@ var Execution = class {
   limits = /* @__PURE__ */ new Set();
   /** Whether branches have begun before their turn. */
   isScouting = false;
+  /** How the execution ends as soon as no step with effects runs. @type {Outcome | undefined} */
+  suspension;
   #root = new Branch(this);
   #life = new AbortController();
   /** @type {PromiseWithResolvers<Ending>} */
@@ -4446,7 +4489,7 @@ var Execution = class {
   async run(body) {
     const { context, task } = this.host;
     const forget = onAbort(context.signal, () => this.abort(context.signal.reason));
-    const input = this.journal.restart ? this.journal.restart.value ?? null : task.payload;
+    const input = copied(this.journal.restart ? this.journal.restart.value ?? null : task.payload);
     this.#root.run((branch) => body(input, new Flow(branch))).then((result) => this.#endWith(result));
     const ending = await this.#ending.promise;
     forget();
@@ -4470,13 +4513,36 @@ var Execution = class {
     this.end({ type: "aborted", error });
   }
   /**
+   * Ends the attempt of a function that continues later. An interrupted step with effects would then fail it.
+   * @param {Outcome} outcome
+   */
+  suspend(outcome) {
+    this.suspension ??= outcome;
+    if (!this.busy.values().some((branch) => branch.effectCount > 0)) this.end(this.suspension);
+    return never();
+  }
+  /**
+   * The ending before any step of a paused run, or before a step with effects on a worker that drains.
+   * @param {boolean} hasEffects
+   * @returns {Outcome | undefined}
+   */
+  handover(hasEffects) {
+    const { seen, inherited, stopping, isPaused } = this.journal;
+    const mustLeave = isPaused || hasEffects && this.host.isLeaving?.();
+    const mayLeave = mustLeave && stopping === void 0 && seen > inherited;
+    return mayLeave ? { type: "parked", seen: inherited } : void 0;
+  }
+  /**
    * Pauses the run.
    * @param {Doubt} doubt
    */
   diverge(doubt) {
     const { key, reason, remedy } = this.unreached.earliest(doubt);
-    this.end({ type: "diverged", key, message: `${key} ${reason}: ${remedy}, and resume the run` });
-    return never();
+    return this.suspend({
+      type: "diverged",
+      key,
+      message: `${key} ${reason}: ${remedy}, and resume the run`
+    });
   }
   /** Must be called before an unreached claim pauses the run. Returns whether later branches may reach it. */
   scout() {
@@ -4490,7 +4556,7 @@ var Execution = class {
   }
   /** Called after each change of `busy`. */
   scheduleReview() {
-    if (this.#isReviewDue || this.busy.size > 0 && this.waits.size === 0) return;
+    if (this.#isReviewDue || this.busy.size > 0 && this.waits.size === 0 && !this.suspension) return;
     this.#isReviewDue = true;
     defer(() => {
       this.#isReviewDue = false;
@@ -4510,6 +4576,7 @@ var Execution = class {
   }
   /** @param {Result} result */
   #endWith(result) {
+    if (this.suspension) return this.end(this.suspension);
     if (this.isScouting) return this.end({ type: "scouted" });
     if (result.type === "threw") return this.end({ type: "threw", error: this.#explain(result.error) });
     const lost = this.unreached.lostSignal({ isFinal: true });
@@ -4533,6 +4600,7 @@ var Execution = class {
     return isReplaced ? new TaskError(code, message, { retryable, cause: thrown }) : thrown;
   }
   async #review() {
+    if (this.suspension) return void this.suspend(this.suspension);
     if (this.busy.size > 0) return this.#watch();
     if (this.#isLingering) return;
     const time = this.#lingerTime();
@@ -4740,7 +4808,9 @@ function hostOf(context, { client, ref }, { task, hasEntries, outlet, restartClo
     spend: /* @__PURE__ */ __name((costUsd, signal) => post(path`/tasks/${ref.taskId}/spending`, { costUsd }, signal), "spend"),
     pause: sleep,
     now: /* @__PURE__ */ __name(() => Date.now() + outlet.clockOffset, "now"),
-    draining: outlet.drain.signal
+    draining: outlet.drain.signal,
+    // A task without a run cannot park.
+    isLeaving: /* @__PURE__ */ __name(() => outlet.drain.signal.aborted && Boolean(task.runId), "isLeaving")
   };
 }
 __name(hostOf, "hostOf");
@@ -5196,6 +5266,8 @@ var FunctionTest = class {
   /** @type {any} */
   #output;
   #seen = 0;
+  /** How often an attempt may still end without a verdict. */
+  #excuseCount = 20;
   #isWriting = false;
   #graceEnd = Number.POSITIVE_INFINITY;
   /**
@@ -5356,6 +5428,8 @@ var FunctionTest = class {
   /** @param {Outcome} outcome */
   #apply(outcome) {
     const { stopping } = this.#journal;
+    const noVerdict = noVerdictOf(outcome.type === "aborted" ? findTaskError(outcome.error) : void 0);
+    if ((noVerdict.wait === "time" || noVerdict.unfit) && this.#excuseCount-- > 0) return;
     if (outcome.type === "returned") this.#end("completed");
     else if (outcome.type === "parked") [this.status, this.#seen] = ["waiting", outcome.seen];
     else if (outcome.type === "diverged")

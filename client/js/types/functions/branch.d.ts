@@ -53,6 +53,8 @@ export declare class Branch {
     lastResult: number;
     /** Set when a race is about to stop this branch. */
     isLosing: boolean;
+    /** How many of its steps with effects have begun, and have no recorded result yet. */
+    effectCount: number;
     /**
      * @param {Execution} execution
      * @param {{ parent: Branch, fork: string, position: number }} [origin]
@@ -92,12 +94,40 @@ export declare class Branch {
      */
     record(call: Call & {
         kind: EntryKind;
-    }, begin: (write: Writer, key: string) => Promise<JournalEntry>): Promise<JournalEntry>;
+    }, begin: (write: Writer, key: string) => Promise<JournalEntry>): Promise<{
+        value: any;
+        number: number;
+        key: string;
+        kind: EntryKind;
+        state: import("./entries.js").EntryState;
+        digest?: string;
+        begunAfter: number;
+        at: string;
+        error?: import("../client/wire.js").Failure;
+        until?: string;
+        runId?: string;
+        approvalId?: string;
+        earlier?: boolean;
+    }>;
     /**
      * Takes note of a result, and throws it if it is a failure.
      * @param {JournalEntry} entry
      */
-    accept(entry: JournalEntry): JournalEntry;
+    accept(entry: JournalEntry): {
+        value: any;
+        number: number;
+        key: string;
+        kind: EntryKind;
+        state: import("./entries.js").EntryState;
+        digest?: string;
+        begunAfter: number;
+        at: string;
+        error?: import("../client/wire.js").Failure;
+        until?: string;
+        runId?: string;
+        approvalId?: string;
+        earlier?: boolean;
+    };
     /**
      * @param {NewEntry} entry
      * @param {() => number[]} [drop]

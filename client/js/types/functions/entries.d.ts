@@ -61,6 +61,7 @@ export type JournalPage = {
     length: number;
     open?: number[];
     stopping?: string;
+    paused?: boolean;
 };
 /** @import { Failure } from '../client/wire.js' */
 /** @import { Question } from '../worker/questions.js' */
@@ -97,7 +98,7 @@ export type JournalPage = {
  * @property {boolean} [earlier] Whether a run that this run retries has written the entry.
  */
 /** @typedef {{ after: number, entries?: NewEntry[], drop?: number[], wait?: number }} SyncRequest */
-/** @typedef {{ entries: JournalEntry[], length: number, open?: number[], stopping?: string }} JournalPage */
+/** @typedef {{ entries: JournalEntry[], length: number, open?: number[], stopping?: string, paused?: boolean }} JournalPage */
 export declare const VALUE_BYTES_MAX: number;
 export declare const KEY_BYTES_MAX = 512;
 export declare const WRITTEN_MAX = 256;

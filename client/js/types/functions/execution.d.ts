@@ -32,6 +32,10 @@ export type Host = {
      */
     draining: AbortSignal;
     /**
+     * Whether steps with effects should be left to another worker.
+     */
+    isLeaving?: () => boolean;
+    /**
      * A call without a recorded result blocks. Nothing is executed or written.
      */
     isDry?: boolean;
@@ -94,6 +98,8 @@ export declare class Execution {
     limits: Set<() => boolean>;
     /** Whether branches have begun before their turn. */
     isScouting: boolean;
+    /** How the execution ends as soon as no step with effects runs. @type {Outcome | undefined} */
+    suspension: Outcome | undefined;
     /**
      * @param {Host} host
      * @param {Journal} journal
@@ -112,6 +118,17 @@ export declare class Execution {
     end(ending: Ending): void;
     /** @param {unknown} error */
     abort(error: unknown): void;
+    /**
+     * Ends the attempt of a function that continues later. An interrupted step with effects would then fail it.
+     * @param {Outcome} outcome
+     */
+    suspend(outcome: Outcome): Promise<never>;
+    /**
+     * The ending before any step of a paused run, or before a step with effects on a worker that drains.
+     * @param {boolean} hasEffects
+     * @returns {Outcome | undefined}
+     */
+    handover(hasEffects: boolean): Outcome | undefined;
     /**
      * Pauses the run.
      * @param {Doubt} doubt

@@ -70,7 +70,7 @@ export declare class Flow {
      * @param {KeyOption} [options]
      * @returns {Promise<Values<All>>}
      */
-    all<All extends Branches>(name: string, branches: All, { key }?: KeyOption): Promise<Values<All>>;
+    all<All extends Branches>(name: string, branches: All, options?: KeyOption): Promise<Values<All>>;
     /**
      * Like `all`, with one branch for each item.
      * @template Item, Value
@@ -80,7 +80,7 @@ export declare class Flow {
      * @param {KeyOption & { concurrency?: number }} [options] By default, all branches run at once.
      * @returns {Promise<Awaited<Value>[]>}
      */
-    map<Item, Value>(name: string, items: Iterable<Item>, body: (branch: Flow, item: Item, index: number) => Value, { key, concurrency }?: KeyOption & {
+    map<Item, Value>(name: string, items: Iterable<Item>, body: (branch: Flow, item: Item, index: number) => Value, options?: KeyOption & {
         concurrency?: number;
     }): Promise<Awaited<Value>[]>;
     /**
@@ -92,7 +92,7 @@ export declare class Flow {
      * @param {KeyOption} [options]
      * @returns {Promise<Winner<All>>}
      */
-    race<All extends Branches>(name: string, branches: All, { key }?: KeyOption): Promise<Winner<All>>;
+    race<All extends Branches>(name: string, branches: All, options?: KeyOption): Promise<Winner<All>>;
     /**
      * Waits without a slot.
      * @param {string} name
@@ -100,7 +100,7 @@ export declare class Flow {
      * @param {KeyOption} [options]
      * @returns {Promise<void>}
      */
-    sleep(name: string, duration: Duration, { key }?: KeyOption): Promise<void>;
+    sleep(name: string, duration: Duration, options?: KeyOption): Promise<void>;
     signal<Data = any>(name: string, options?: KeyOption & {
         timeout?: undefined;
     }): Promise<{
@@ -119,7 +119,7 @@ export declare class Flow {
      * @param {KeyOption} [options]
      * @returns {Promise<Output>}
      */
-    call<Output = any>(name: string, input?: object, { key }?: KeyOption): Promise<Output>;
+    call<Output = any>(name: string, input?: object, options?: KeyOption): Promise<Output>;
     /**
      * Returns a person's answer.
      * @param {Question} question
@@ -132,7 +132,7 @@ export declare class Flow {
      * @param {KeyOption} [options]
      * @returns {Promise<void>}
      */
-    spend(usd: number, { key }?: KeyOption): Promise<void>;
+    spend(usd: number, options?: KeyOption): Promise<void>;
     /**
      * Starts the function again with this input and an empty journal. The run keeps its id and its signals.
      * @param {unknown} input

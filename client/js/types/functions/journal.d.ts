@@ -21,12 +21,16 @@ export declare class Journal {
     #private;
     /** The number of the last entry that was read. */
     seen: number;
+    /** The number of the last entry when the attempt began. */
+    inherited: number;
     /** The number of entries since the last restart. */
     size: number;
     /** The entry with which the journal begins, if it is a restart. @type {JournalEntry | undefined} */
     restart: JournalEntry | undefined;
     /** Why the function should clean up and end. @type {string | undefined} */
     stopping: string | undefined;
+    /** Whether the run was paused when the cluster last answered. */
+    isPaused: boolean;
     /** The number of the `started` or `waiting` entry of each step with effects, call and wait for a signal. @type {Map<string, number>} */
     begun: Map<string, number>;
     /**
@@ -48,7 +52,8 @@ export declare class Journal {
      */
     endOf(key: string): Promise<JournalEntry>;
     /**
-     * The numbers of the `waiting` entries below a branch, except those that an inner race has dropped.
+     * The numbers of the `waiting` entries below a branch that are open or have taken a signal, except those that an
+     * inner race has dropped.
      * @param {string} prefix
      */
     waitsBelow(prefix: string): number[];

@@ -16,16 +16,6 @@ export type StepOptions = {
     key?: string;
 };
 export type Policy = ReturnType<typeof policyOf>;
-/** @import { RetryPolicy } from '../client/wire.js' */
-/** @import { Branch, Writer } from './branch.js' */
-/**
- * @typedef {object} StepOptions
- * @property {number | Omit<RetryPolicy, 'maxLost'>} [retry] The number of attempts in this process, or a policy.
- *   Default: 3, and 1 with `effects`. The pause doubles from 1 s to 1 min.
- * @property {boolean} [effects] An interrupted step is not repeated, but fails with `OUTCOME_UNKNOWN`.
- * @property {string} [key] Replaces the count of the name. Calls with keys may overlap.
- */
-/** @typedef {ReturnType<typeof policyOf>} Policy */
 /**
  * @param {Branch} branch
  * @param {{ name: string, work: (...args: any[]) => unknown, args: readonly unknown[] }} step
@@ -42,6 +32,7 @@ export declare function runStep(branch: Branch, { name, work, args }: {
  */
 declare function policyOf(name: string, { retry, effects }: StepOptions): {
     limit: number;
+    hasEffects: boolean;
     allows: (/** @type {string} */ code: string) => boolean;
     pauseAfter: (/** @type {number} */ attempt: number) => number;
 };

@@ -18,10 +18,23 @@ export declare function throughJson(value: unknown, subject: string, { code, isS
     isStored?: boolean;
 }): any;
 /**
+ * The function may change a value, and the execution after scouting needs it as it was recorded.
+ * @param {any} value
+ */
+export declare function copied(value: any): any;
+/**
  * @param {unknown} duration Milliseconds, or text such as `1h30m`.
  * @param {string} subject
  */
 export declare function millisOf(duration: unknown, subject: string): number;
+/**
+ * Refuses an unknown option, which might have been meant as a limit.
+ * @template {object} Options
+ * @param {string} subject
+ * @param {Options} options
+ * @param {string[]} known
+ */
+export declare function checked<Options extends object>(subject: string, options: Options, known?: string[]): Options;
 /** @param {string} text */
 export declare function bytesOf(text: string): number;
 /**
