@@ -26,7 +26,15 @@ export function LogLine(props: { entry: Entry; log: LogWindow; number?: number; 
       data-kind={(begins ?? within)?.isScript ? 'script' : command}
     >
       {/* A later attempt must not hide the linked line. */}
-      {!log.search && <a class="logs-margin logs-number" href={own && linkHere({ line: own, attempts: 'all' })} tabIndex={-1}>{props.number}</a>}
+      {!log.search && (
+        <a
+          class="logs-margin logs-number"
+          href={own && linkHere({ line: own, attempts: 'all' })}
+          tabIndex={-1}
+        >
+          {props.number}
+        </a>
+      )}
       {props.hasTime && (
         <time class="logs-margin" dateTime={line.at} title={clockTime(line.at)}>
           {clockTime(line.at).slice(11)}

@@ -18,7 +18,16 @@ export function LogViewer({ source, attempt = 1 }: { source: LogSource; attempt?
   const firstAttempt = search || param('attempts') ? 1 : attempt;
   const key = JSON.stringify([source, search, firstAttempt]);
   // A click on a number only changes the address, so the line counts only when the log opens.
-  const log = useMemo(() => new LogWindow(source, search, firstAttempt, (!search && firstAttempt === 1 && linkedLine(source)) || 'end'), [key]);
+  const log = useMemo(
+    () =>
+      new LogWindow(
+        source,
+        search,
+        firstAttempt,
+        (!search && firstAttempt === 1 && linkedLine(source)) || 'end',
+      ),
+    [key],
+  );
   const [contents, error] = [log.contents.value, log.error.value];
   const missing = [...new Set(contents?.pages.flatMap((page) => page.missing))];
   return (

@@ -152,11 +152,14 @@ export class LogWindow {
   async #openAtLine(at: number): Promise<Contents> {
     let [from, passed]: [string | undefined, number] = [undefined, 0];
     while (passed < at - 1 - CONTEXT_LINES) {
-      const page = await readLog(this.source, { from, limit: Math.min(READ_LINES_MAX, at - 1 - CONTEXT_LINES - passed) });
+      const page = await readLog(this.source, {
+        from,
+        limit: Math.min(READ_LINES_MAX, at - 1 - CONTEXT_LINES - passed),
+      });
       if (!page.more) {
- this.#wanted = undefined;
- return this.#open('end');
-}
+        this.#wanted = undefined;
+        return this.#open('end');
+      }
       [from, passed] = [page.next, passed + page.items.length];
     }
     const page = await this.#read({ from, limit: PAGE_LINES });
@@ -164,7 +167,14 @@ export class LogWindow {
     const linked = entriesOf(page.items).find(({ index }) => passed + index + 1 === at);
     for (let fold = linked?.within; fold; fold = fold.parent) this.#choices.set(fold.header, true);
     const pages = [pageOf(page, from, page.next)];
-    return { pages, offset: 0, opening: { at }, firstNumber: passed + 1, hasLater: page.more, hasEnded: page.ended };
+    return {
+      pages,
+      offset: 0,
+      opening: { at },
+      firstNumber: passed + 1,
+      hasLater: page.more,
+      hasEnded: page.ended,
+    };
   }
 
   async #prepend(contents: Contents): Promise<Contents> {
@@ -263,6 +273,7 @@ function lineCount(pages: Page[]): number {
 
 /** The value of the parameter `line`. It names its log, because the selection of another step keeps the parameter. */
 export function lineParam(source: LogSource, number: number | ''): string {
-  const log = 'task' in source ? source.task.slice(-8) : [source.run.slice(-8), source.step].filter(Boolean).join('.');
+  const log =
+    'task' in source ? source.task.slice(-8) : [source.run.slice(-8), source.step].filter(Boolean).join('.');
   return `${log}-${number}`;
 }

@@ -102,8 +102,19 @@ export function TestHistory({ run }: { run: Report }) {
           );
           return (
             <p key={runId}>
-              {!branch && <>Flaky: {names} {hasPassed ? 'passed' : 'failed'} on the same commit</>}
-              {branch && (hasPassed ? `The newest run of ${branch} passed this step` : <>{names} also failed on {branch}</>)}
+              {!branch && (
+                <>
+                  Flaky: {names} {hasPassed ? 'passed' : 'failed'} on the same commit
+                </>
+              )}
+              {branch &&
+                (hasPassed ? (
+                  `The newest run of ${branch} passed this step`
+                ) : (
+                  <>
+                    {names} also failed on {branch}
+                  </>
+                ))}
               , in <RunLink id={runId} />.
             </p>
           );
