@@ -25,7 +25,7 @@ async function offer(t, files, { account, message } = {}) {
   const runner = await startRunner(repository);
   const sha = await repository.push({ "src/a": "" }, { branch: "topic", message });
   const number = await repository.pullRequest("topic");
-  const answer = async () => (await host.comments(number)).find(({ body }) => /waits, because|not merged|Merged as/.test(body))?.body;
+  const answer = async () => (await host.comments(number)).find(({ body }) => /waits, because it (has no result|depends)|not merged|Merged as/.test(body))?.body;
   const job = () => until("Gitea has a job", runner.take);
   return {
     ...{ host, sha, number, runner },
@@ -128,5 +128,14 @@ describe("the results of a landing", { concurrency: 3 }, () => {
     run(head, "ci.yml", "success");
     host.setStatus(head, "failure");
     assert.match(await approve(host, pull), /fails `other`/);
+  });
+
+  test("a pull request with an open dependency says so, and is no outage of Gitea", async (t) => {
+    const { host, sha, number, land } = await offer(t, {}, { account: "merger" });
+    const [owner, repo] = host.repository.name.split("/");
+    const blocker = await host.repository.call("POST", "/issues", { title: "First" });
+    await host.repository.call("POST", `/issues/${number}/dependencies`, { index: blocker.number, owner, repo });
+    await host.setStatus(sha, "success");
+    assert.match(await land(), /waits, because it depends on #2, which is open/);
   });
 });

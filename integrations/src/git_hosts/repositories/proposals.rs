@@ -175,6 +175,16 @@ impl Repository<'_> {
             Err(Failure::Outage(message)) if message.starts_with("409") => {
                 Ok(MergeResult::Refused(quoted(&message)))
             }
+            // Gitea answers so for an open dependency, and tells the cause only to an administrator.
+            Err(Failure::Outage(message)) if self.service == Service::Gitea && message.starts_with("500") => {
+                let blockers = self.blockers(pull.number).await.unwrap_or_default();
+                match blockers.into_iter().find(|blocker| blocker.is_open) {
+                    Some(open) => {
+                        Ok(MergeResult::Pending(format!("it depends on {}, which is open", open.name)))
+                    }
+                    None => Err(self.explain(Need::Changes, Failure::Outage(message))),
+                }
+            }
             // An older Gitea does not know every method.
             Err(Failure::Refused(message)) => Ok(MergeResult::MethodRefused(quoted(&message))),
             Err(failure) => Err(self.explain(Need::Changes, failure)),
