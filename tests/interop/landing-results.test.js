@@ -7,6 +7,7 @@ import { after, before, describe, test } from "node:test";
 import { MERGE, shareGitea } from "./changes/hosts.js";
 import { CI, LAND, WITH_SECRET, connectGitHub, propose, until, workflow } from "./changes/landings.js";
 import { scope, startCluster } from "./cluster.js";
+import { runsOf } from "./gitea/connect.js";
 import { startRunner } from "./gitea/runner.js";
 
 const file = scope();
@@ -137,5 +138,17 @@ describe("the results of a landing", { concurrency: 3 }, () => {
     await host.repository.call("POST", `/issues/${number}/dependencies`, { index: blocker.number, owner, repo });
     await host.setStatus(sha, "success");
     assert.match(await land(), /waits, because it depends on #2, which is open/);
+  });
+
+  test("a fork that conflicts with the default branch is named as the cause of the wait", async (t) => {
+    const host = await connect(t, cluster, { ".orc/land.yaml": LAND }, "forker");
+    const { repository } = host;
+    await cluster.orc(["repo", "set", repository.name, "--agent-fork=auto"]);
+    await host.gitea.call("POST", `/repos/forker/${repository.name.split("/")[1]}/contents/clash`, { content: btoa("fork") });
+    await host.push({ clash: "upstream" });
+    await host.open("echo > fix");
+    const { id } = await until("the issue has a run", async () => (await runsOf(cluster, repository)).find(({ labels }) => labels.issue));
+    const reason = await until("it waits", async () => (await cluster.orc(["runs", "logs", id])).output.match(/Waiting for the host.*/)?.[0]);
+    assert.match(reason, /the fork forker\/\S+ does not follow main/);
   });
 });

@@ -151,6 +151,11 @@ impl Repository<'_> {
             (Err(_), Err(Failure::Outage(message)))
                 if !message.starts_with(StatusCode::CONFLICT.as_str()) =>
             {
+                // Gitea answers a conflict with the status 500.
+                let message = format!(
+                    "{message}; the fork {} does not follow {target}, so reset that branch there if it has a conflict",
+                    self.remote.path
+                );
                 Err(self.explain(Need::Changes, Failure::Outage(message)))
             }
             (Err(HostError::Invalid(cause)), Err(failure)) => Err(HostError::Invalid(format!(
