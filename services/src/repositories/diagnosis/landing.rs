@@ -302,7 +302,7 @@ impl Host<'_> {
             findings.fail(
                 "secrets",
                 message,
-                format!("fetch no head in a workflow for `pull_request_target`, {accept}"),
+                format!("fetch no head in a workflow for `pull_request_target`, `workflow_run` or `issue_comment`, {accept}"),
             );
         }
         match rules {

@@ -22,7 +22,8 @@ const FILTERED_PATHS_MAX: usize = 300;
 const JOB_TOKENS: [&str; 3] = ["GITHUB_TOKEN", "GITEA_TOKEN", "FORGEJO_TOKEN"];
 /// Stands for the secrets of a job that names none, but gets them all.
 const ALL_SECRETS: &str = "*";
-const NAMES_OF_HEAD: [&str; 5] = ["head.", "head_ref", "pull/", "merge_commit_sha", "pr checkout"];
+const NAMES_OF_HEAD: [&str; 7] =
+    ["head.", "head_ref", "head_sha", "head_branch", "pull/", "merge_commit_sha", "pr checkout"];
 
 #[derive(Debug, Clone, Default)]
 pub struct HostFile {
@@ -32,7 +33,9 @@ pub struct HostFile {
     /// Whether a job has a script, or calls another workflow.
     has_scripts: bool,
     /// Whether a job may fetch the head of a pull request by name.
-    takes_head: bool,
+    names_head: bool,
+    /// Whether a job calls another workflow, whose text is unknown.
+    has_calls: bool,
 }
 
 /// Where the head of a pull request is.
@@ -79,8 +82,8 @@ impl HostFile {
                 .chain(steps)
                 .flat_map(|part| ["run", "with", "env"].map(|name| &part[name]));
             let text: String = parts.map(Value::to_string).collect();
-            file.takes_head |=
-                job["uses"].is_string() || NAMES_OF_HEAD.iter().any(|name| text.contains(name));
+            file.names_head |= NAMES_OF_HEAD.iter().any(|name| text.contains(name));
+            file.has_calls |= job["uses"].is_string();
         }
         file
     }
@@ -119,7 +122,13 @@ impl HostFile {
                 filters_of(on, "push").is_some_and(|filters| takes_push(filters, branch) != Some(false))
             };
             let has_any = |events: &[&str]| events.iter().any(|event| filters_of(on, event).is_some());
-            (self.takes_head && is_for_target("pull_request_target"))
+            // The filter of `workflow_run` applies to the branch of the head, and not to its target.
+            let follows_run = filters_of(on, "workflow_run").is_some_and(|filters| match source {
+                HeadSource::Branch(branch) => takes(filters, "branches", branch) != Some(false),
+                HeadSource::Fork | HeadSource::TrustedFork => texts(&filters["branches"]) != [target],
+            });
+            ((self.names_head || self.has_calls) && is_for_target("pull_request_target"))
+                || (self.names_head && (follows_run || has_any(&["issue_comment"])))
                 || (source != HeadSource::Fork && (is_for_target("pull_request") || has_any(&REVIEW_EVENTS)))
                 || matches!(source, HeadSource::Branch(branch) if is_pushed(branch) || has_any(&BRANCH_EVENTS))
         });
@@ -286,6 +295,10 @@ mod tests {
             ("{push: {tags: ['v*']}}", plain, "", ""),
             ("pull_request_review", plain, "UPLOAD", ""),
             ("[create, release]", plain, "UPLOAD", ""),
+            ("[workflow_run, issue_comment]", plain, "", ""),
+            ("issue_comment", of_head, "KEY", "KEY"),
+            ("{workflow_run: {workflows: [CI]}}", of_head, "KEY", "KEY"),
+            ("{workflow_run: {workflows: [CI], branches: [main]}}", of_head, "", ""),
             ("pull_request_target", plain, "", ""),
             ("pull_request_target", of_head, "KEY", "KEY"),
             ("push", "{uses: ./a.yml, secrets: inherit}", "*", ""),
