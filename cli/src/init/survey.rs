@@ -14,7 +14,9 @@ use super::{
 };
 use crate::Failure;
 
-const LANGUAGES: [fn(&Project<'_>) -> Result<Option<Recipe>, Failure>; 8] = [
+type Language = fn(&Project<'_>) -> Result<Option<Recipe>, Failure>;
+
+const LANGUAGES: [Language; 8] = [
     node::recipe,
     python::recipe,
     compiled::rust,

@@ -298,15 +298,8 @@ pub(crate) async fn run(global: &Global, out: &Out, command: RunsCommand) -> Res
         }
         RunsCommand::Watch { id, options } => {
             let id = with_timeout(global, ids::run(&client, &id, Access::Read)).await?;
-            watch_run(
-                global,
-                out,
-                &client,
-                &id,
-                WatchOptions { is_under_way: true, ..options },
-                interrupted(),
-            )
-            .await
+            let options = WatchOptions { is_under_way: true, ..options };
+            watch_run(global, out, &client, &id, options, interrupted()).await
         }
         RunsCommand::Logs(args) => with_timeout(global, logs::show_run(out, &client, args)).await,
         RunsCommand::Transcript(args) => with_timeout(global, transcript::show(out, &client, args)).await,

@@ -153,15 +153,9 @@ pub(crate) async fn run(global: &Global, out: &Out, args: RunArgs) -> Result<(),
     let stop = args.watch.then(interrupted);
     show_started(out, &client, &title, started, args.watch).await?;
     if let Some(stop) = stop {
-        return watch_run(
-            global,
-            out,
-            &client,
-            handle.id(),
-            WatchOptions { no_exit_status: args.no_exit_status, no_logs: args.no_logs, is_under_way: false },
-            stop,
-        )
-        .await;
+        let options =
+            WatchOptions { no_exit_status: args.no_exit_status, no_logs: args.no_logs, is_under_way: false };
+        return watch_run(global, out, &client, handle.id(), options, stop).await;
     }
     out.hint(&format!("watch it: orc runs watch {}", handle.id()));
     Ok(())

@@ -42,7 +42,7 @@ pub(crate) async fn watch_run(
     let is_quiet = global.quiet || out.is_structured();
     let progress = RefCell::new(Progress::new(is_quiet));
     let query = LogsQuery { tail: options.is_under_way.then_some(RECENT_LINES), ..LogsQuery::default() };
-    let query = Some(query).filter(|_| !is_quiet && !options.no_logs);
+    let query = (!is_quiet && !options.no_logs).then_some(query);
     let followed = tokio::select! {
         followed = with_timeout(global, follow_with_log(client, id, query.as_ref(), &progress)) => followed,
         () = stop => Err(Failure::Interrupted),

@@ -88,8 +88,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, root: &Node) -> Result<Compiled, 
     let ids = collect_ids(reader, root, &drafts, &handlers)?;
     limits::warn_of_jobs(&mut reader.report, root, &drafts, timeout);
     placeholders::check(reader, root);
-    let uses = std::mem::take(&mut reader.uses);
-    let mut linker = Linker::new(reader, ids);
+    let (uses, mut linker) = (std::mem::take(&mut reader.uses), Linker::new(reader, ids));
     let (mut steps, ended) = linker.steps(drafts, mode);
     let handlers = handlers.link(&mut linker, &ended);
     let (ids, blocks) = linker.finish(&mut steps);
