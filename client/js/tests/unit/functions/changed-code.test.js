@@ -386,8 +386,11 @@ describe('unchanged code', BOUNDED, () => {
       const [done, order] = [[], [1, 0]];
       function body(root) {
         let lock = Promise.resolve();
+        const first = Promise.withResolvers();
         async function pay(flow, item) {
+          if (item !== order[0]) await first.promise;
           await sleep(5 * order.indexOf(item));
+          first.resolve();
           const options = { effects: true, key: hasForks ? undefined : `${item}` };
           lock = lock.then(() =>
             flow.step('pay', () => done.push(item), hasArguments ? [item] : [], options),
