@@ -87,9 +87,11 @@ impl Gateway {
             return Ok(None);
         };
         let mut tests = names(failed);
-        let is_green = has_passed(&other, failed);
+        // The other commit may lack this item of a list, or skip the step in it.
+        let is_green = !failed.path.contains('[') && has_passed(&other, failed);
         if !is_green {
-            let theirs = other.failed_step.as_ref().map(names).unwrap_or_default();
+            let theirs = other.failed_step.as_ref().filter(|theirs| theirs.path == failed.path);
+            let theirs = theirs.map(names).unwrap_or_default();
             tests.retain(|name| theirs.contains(name));
         }
         Ok(comparison(&other, Some(branch), is_green, tests))
@@ -122,11 +124,19 @@ fn newest_of_file(git: &GitOrigin, statuses: &[&str]) -> Query<RunId, Run> {
     })
 }
 
-/// Whether both runs execute the same steps on the same files.
+/// Whether both runs execute the same steps on the same files, and get the same secrets.
 fn has_same_commit(one: &Run, other: &Run) -> bool {
     let subject = |run: &Run| {
         let git = run.origin.repository_file()?;
-        Some((git.sha.clone(), git.event, git.branch.clone(), git.tag.clone(), git.target.clone()))
+        Some((
+            git.sha.clone(),
+            git.event,
+            git.pr,
+            git.trust,
+            git.branch.clone(),
+            git.tag.clone(),
+            git.target.clone(),
+        ))
     };
     subject(one) == subject(other) && one.definition == other.definition && one.inputs == other.inputs
 }
