@@ -60,11 +60,14 @@ pub(super) fn count_event(
             }
         }
         Event::RunWaits { run } => tracker.suspended(run),
-        Event::RunEnded { run, status, .. } => {
+        Event::RunEnded { run, status, parent, .. } => {
             let seen = tracker.take_run(*run, rows);
             if seen.as_ref().is_none_or(|seen| seen.counts) {
                 let took = seen.as_ref().and_then(|seen| Some(at.since(seen.started?)));
                 event_counters.run_ended(seen.as_ref().and_then(|seen| seen.workflow()), *status, took);
+            }
+            // The list of runs, which fills the activity after a restart, has no called workflows either.
+            if parent.is_none() {
                 event_counters.activity.lock().run_ended(at, *status);
             }
         }
