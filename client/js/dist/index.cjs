@@ -2897,6 +2897,8 @@ var Branch = class {
   isLosing = false;
   /** How many of its steps with effects have begun, and have no recorded result yet. */
   effectCount = 0;
+  /** The same for its other steps. */
+  stepCount = 0;
   /** @type {Branch | undefined} */
   #parent;
   /** @type {Set<Branch>} */
@@ -3413,11 +3415,11 @@ async function runStep(branch, { name, work, args }, options) {
     const run = /* @__PURE__ */ __name(async () => write(await attemptAll(branch, key, async () => work(...args), policy)), "run");
     const handover = branch.execution.handover(Boolean(options.effects));
     if (handover) return branch.execution.suspend(handover);
-    if (!options.effects) return run();
-    branch.effectCount++;
-    const started = await write({ state: "started" });
-    const ended = started.state === "started" ? await run() : started;
-    branch.effectCount--;
+    const count = options.effects ? "effectCount" : "stepCount";
+    branch[count]++;
+    const started = options.effects ? await write({ state: "started" }) : void 0;
+    const ended = started && started.state !== "started" ? started : await run();
+    branch[count]--;
     return ended;
   });
   return entry.value ?? null;
@@ -3823,7 +3825,8 @@ var Journal = class {
    */
   waitsBelow(prefix) {
     const entries = this.#waitsByBranch.get(prefix) ?? [];
-    return entries.filter(({ key, kind }) => {
+    const newest = new Map(entries.map((entry) => [entry.key, entry]));
+    return [...newest.values()].filter(({ key, kind }) => {
       const state = this.last(key)?.state;
       const matters = state === "waiting" || kind === "signal" && state === "completed";
       return matters && this.racesLostBy(key).length === 0;
@@ -4464,6 +4467,8 @@ var Execution = class {
   /** @type {PromiseWithResolvers<Ending>} */
   #ending = Promise.withResolvers();
   #isOver = false;
+  /** Whether the suspension can wait for all running steps. */
+  #isHandover = true;
   #isReviewDue = false;
   #isWatching = false;
   #isLingering = false;
@@ -4518,7 +4523,9 @@ var Execution = class {
    */
   suspend(outcome) {
     this.suspension ??= outcome;
-    if (!this.busy.values().some((branch) => branch.effectCount > 0)) this.end(this.suspension);
+    this.#isHandover &&= outcome.type === "parked";
+    const isAwaited = /* @__PURE__ */ __name((branch) => branch.effectCount > 0 || this.#isHandover && branch.stepCount > 0, "isAwaited");
+    if (!this.busy.values().some(isAwaited)) this.end(this.suspension);
     return never();
   }
   /**

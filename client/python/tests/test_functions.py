@@ -5,6 +5,7 @@ import contextlib
 import os
 import sys
 import threading
+import time
 
 import pytest
 from real_node import PATIENCE, until
@@ -417,6 +418,31 @@ def test_a_paused_function_begins_no_further_step(orc, name):
         orc.request("POST", f"/runs/{run.id}/resume")
         run.result(PATIENCE)
     assert paid == [0, 1, 2]
+
+
+def test_a_pause_keeps_the_result_of_a_running_step(orc, name):
+    begun, is_paused = [], threading.Event()
+
+    def work(seconds):
+        begun.append(seconds)
+        assert is_paused.wait(PATIENCE)
+        time.sleep(seconds)
+
+    async def twice(flow):
+        await flow.step("first", work, 0)
+        await flow.step("second", same)
+
+    @function(name, retries=0)
+    async def both(_, flow):
+        await flow.all("both", twice, lambda inner: inner.step("slow", work, 0.5))
+
+    with Worker([both]):
+        run = orc.runs.start(both.definition)
+        until(lambda: len(begun) == 2)
+        orc.request("POST", f"/runs/{run.id}/pause")
+        is_paused.set()
+        until(lambda: run.get().steps[0].raw["component"] is None)
+        assert journal(orc, run) == ["both#0/0/first#0 completed", "both#0/1/slow#0 completed"]
 
 
 def test_a_function_does_not_restart_with_a_hidden_secret(orc, name):

@@ -102,11 +102,14 @@ impl Replay {
                     self.waits.remove(&wait);
                 }
             }
-            (_, EntryState::Waiting) => _ = self.waits.insert((entry.key.clone(), entry.number)),
             (EntryKind::Signal, EntryState::Completed) => {}
-            (EntryKind::Signal | EntryKind::Sleep | EntryKind::Call | EntryKind::Ask, _) => {
-                let ended = (entry.key.clone(), 0)..=(entry.key.clone(), u32::MAX);
-                self.waits.extract_if(ended, |_| true).for_each(drop);
+            (EntryKind::Signal | EntryKind::Sleep | EntryKind::Call | EntryKind::Ask, state) => {
+                let older = (entry.key.clone(), 0)..=(entry.key.clone(), u32::MAX);
+                self.waits.extract_if(older, |_| true).for_each(drop);
+                // A wait of an earlier run is not open, but its signal may follow.
+                if *state == EntryState::Waiting && (!entry.earlier || entry.kind == EntryKind::Signal) {
+                    self.waits.insert((entry.key.clone(), entry.number));
+                }
             }
             _ => self.spend_total = self.spend_total.max(spend::total_in(&entry)),
         }

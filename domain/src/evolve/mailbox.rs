@@ -216,6 +216,7 @@ fn hold_for_next_try(state: &mut State, id: RunId) {
     state.change_run(parent, |parent| {
         let mailbox = parent.mailbox_mut();
         mailbox.signals.append(&mut own.signals);
+        mailbox.forgotten.append(&mut own.forgotten);
         mailbox.trim(definition.as_deref());
     });
 }

@@ -119,7 +119,8 @@ impl Run {
         let mut signals = Vec::from_iter(self.waiting_signals().take(self.signals.len()));
         signals.extend(self.mailbox.iter().flat_map(|all| &all.signals).cloned());
         let forgotten = self.mailbox.as_ref().map(|all| all.forgotten.clone()).unwrap_or_default();
-        (!signals.is_empty()).then(|| Box::new(Mailbox { signals, forgotten, ..Mailbox::default() }))
+        let has_gap = self.mailbox.as_ref().is_some_and(|all| all.has_gap);
+        (!signals.is_empty()).then(|| Box::new(Mailbox { signals, forgotten, has_gap, ..Mailbox::default() }))
     }
 
     /// Also moves the signals that arrived under older rules into the mailbox.

@@ -231,6 +231,11 @@ fn a_wait_fails_if_the_signal_of_a_loser_is_forgotten() {
         cluster.write(1, vec![done("1"), signal("kept", Some(MINUTE))], &[1]);
         let code = cluster.run(1).error.as_ref().map(|failure| &*failure.code);
         assert_eq!((cluster.run(1).status, code), (status, has_loser_a_signal.then_some("SIGNAL_FORGOTTEN")));
+        if has_loser_a_signal {
+            cluster.retry_as(2);
+            cluster.write(2, vec![signal("kept", Some(MINUTE))], &[]);
+            assert_eq!(cluster.run(2).status, RunStatus::Failed, "a retry lacks the signal too");
+        }
     }
 }
 

@@ -37,6 +37,8 @@ export class Branch {
   isLosing = false;
   /** How many of its steps with effects have begun, and have no recorded result yet. */
   effectCount = 0;
+  /** The same for its other steps. */
+  stepCount = 0;
   /** @type {Branch | undefined} */
   #parent;
   /** @type {Set<Branch>} */

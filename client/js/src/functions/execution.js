@@ -131,6 +131,8 @@ export class Execution {
   /** @type {PromiseWithResolvers<Ending>} */
   #ending = Promise.withResolvers();
   #isOver = false;
+  /** Whether the suspension can wait for all running steps. */
+  #isHandover = true;
   #isReviewDue = false;
   #isWatching = false;
   #isLingering = false;
@@ -192,7 +194,10 @@ export class Execution {
    */
   suspend(outcome) {
     this.suspension ??= outcome;
-    if (!this.busy.values().some((branch) => branch.effectCount > 0)) this.end(this.suspension);
+    this.#isHandover &&= outcome.type === 'parked';
+    /** @param {Branch} branch */
+    const isAwaited = (branch) => branch.effectCount > 0 || (this.#isHandover && branch.stepCount > 0);
+    if (!this.busy.values().some(isAwaited)) this.end(this.suspension);
     return never();
   }
 

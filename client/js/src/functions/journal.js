@@ -103,7 +103,9 @@ export class Journal {
    */
   waitsBelow(prefix) {
     const entries = this.#waitsByBranch.get(prefix) ?? [];
-    return entries
+    // A retry of the run begins its open waits again.
+    const newest = new Map(entries.map((entry) => [entry.key, entry]));
+    return [...newest.values()]
       .filter(({ key, kind }) => {
         const state = this.last(key)?.state;
         const matters = state === 'waiting' || (kind === 'signal' && state === 'completed');

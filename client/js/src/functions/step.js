@@ -43,11 +43,11 @@ export async function runStep(branch, { name, work, args }, options) {
     const run = async () => write(await attemptAll(branch, key, async () => work(...args), policy));
     const handover = branch.execution.handover(Boolean(options.effects));
     if (handover) return branch.execution.suspend(handover);
-    if (!options.effects) return run();
-    branch.effectCount++;
-    const started = await write({ state: 'started' });
-    const ended = started.state === 'started' ? await run() : started;
-    branch.effectCount--;
+    const count = options.effects ? 'effectCount' : 'stepCount';
+    branch[count]++;
+    const started = options.effects ? await write({ state: 'started' }) : undefined;
+    const ended = started && started.state !== 'started' ? started : await run();
+    branch[count]--;
     return ended;
   });
   return entry.value ?? null;

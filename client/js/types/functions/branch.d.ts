@@ -55,6 +55,8 @@ export declare class Branch {
     isLosing: boolean;
     /** How many of its steps with effects have begun, and have no recorded result yet. */
     effectCount: number;
+    /** The same for its other steps. */
+    stepCount: number;
     /**
      * @param {Execution} execution
      * @param {{ parent: Branch, fork: string, position: number }} [origin]

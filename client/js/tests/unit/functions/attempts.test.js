@@ -141,10 +141,12 @@ describe('a function in an attempt', BOUNDED, () => {
 
   it('a pause of its run parks it before its next step', async (t) => {
     const intercept = async (_, send) => ({ ...(await send()), paused: true });
-    const body = async (flow) => [await flow.step('a', one), await flow.step('b', one)];
-    const { result, journal } = start(t, body, { intercept });
+    const twice = async (flow) => [await flow.step('a', one), await flow.step('b', one)];
+    const slow = (flow) => flow.step('slow', () => new Promise((resolve) => setTimeout(resolve, 100)));
+    const { result, journal } = start(t, (flow) => flow.all('both', [twice, slow]), { intercept });
     const { wait, seen } = await result;
-    assert.deepEqual([wait, seen, linesOf(journal)], ['journal', 0, ['a#0 completed']]);
+    const recorded = ['both#0/0/a#0 completed', 'both#0/1/slow#0 completed'];
+    assert.deepEqual([wait, seen, linesOf(journal)], ['journal', 0, recorded]);
   });
 
   it('a handler gets one flow', async (t) => {

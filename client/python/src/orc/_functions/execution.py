@@ -120,6 +120,7 @@ class Execution:
         is_scouting: Whether branches have begun before their turn.
         suspension: Why the attempt ends as soon as no step with effects runs.
         kept_failures: The keys of the failures of an earlier run that the function has read.
+        running_steps: The keys of the steps without effects that have begun, and have no recorded result yet.
     """
 
     def __init__(self, host: Host, journal: Journal, unreached: Unreached) -> None:
@@ -136,6 +137,7 @@ class Execution:
         self.suspension: TaskError | None = None
         self.has_ended = asyncio.Event()
         self.kept_failures: list[str] = []
+        self.running_steps: set[str] = set()
         self.thread_permits = asyncio.Semaphore(THREADS_MAX)
         self.blocking_steps: set[asyncio.Future[Any]] = set()
         self._root = Branch(self, None, "")
@@ -145,6 +147,8 @@ class Execution:
         self._writer: asyncio.Task[None] | None = None
         # The open steps whose `started` entry was sent.
         self._effects: set[str] = set()
+        # Whether the suspension can wait for all running steps.
+        self._is_handover = True
         # The calls that the next entry with their key resumes.
         self._gates: dict[str, asyncio.Future[None]] = {}
         self._changed: asyncio.Future[None] = self.loop.create_future()
@@ -209,7 +213,7 @@ class Execution:
     async def _supervise(self) -> None:
         self._changed = self.loop.create_future()
         if self.suspension is not None:
-            if self._effects:
+            if self._has_awaited_steps():
                 await self._changed
             else:
                 self.fail(self.suspension)
@@ -308,9 +312,13 @@ class Execution:
         """Like `fail`, for a function that continues later. An interrupted step with effects would then fail it."""
         if self.suspension is None:
             self.suspension = error
-        if not self._effects:
+        self._is_handover &= error.code == PARKED
+        if not self._has_awaited_steps():
             self.fail(self.suspension)
         self.notify()
+
+    def _has_awaited_steps(self) -> bool:
+        return bool(self._effects or (self._is_handover and self.running_steps))
 
     def handover(self, has_effects: bool) -> SuspendedError | None:
         """Returns the ending before any step of a paused run, or before a step with effects on a worker that drains."""
@@ -319,7 +327,9 @@ class Execution:
         if not (is_leaving or journal.is_paused) or journal.stopping is not None:
             return None
         # A task that parks before the end of its journal returns to its queue at once.
-        parked = SuspendedError(PARKED, "the run is paused, or its worker drains", wait="journal", seen=journal.inherited)
+        parked = SuspendedError(
+            PARKED, "the run is paused, or its worker drains", wait="journal", seen=journal.inherited
+        )
         return parked if journal.read > journal.inherited else None
 
     def diverge(self, doubt: Doubt) -> None:
@@ -335,6 +345,7 @@ class Execution:
         """Cancels the gate of a call that is over."""
         self.waits.pop(key, None)
         self._effects.discard(key)
+        self.running_steps.discard(key)
         if self.suspension is not None:
             self.notify()
         if gate := self._gates.pop(key, None):
@@ -363,7 +374,8 @@ class Execution:
         size = 0
         while self._queue and len(batch) < WRITE_ENTRIES_MAX and size < BATCH_BYTES_MAX:
             queued = self._queue.popleft()
-            if not queued.branch.is_stopped and (self.suspension is None or queued.key in self._effects):
+            has_begun = queued.key in self._effects or queued.key in self.running_steps
+            if not queued.branch.is_stopped and (self.suspension is None or has_begun):
                 if queued.begins_effects:
                     self._effects.add(queued.key)
                 batch.append(queued)

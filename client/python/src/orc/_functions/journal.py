@@ -104,12 +104,8 @@ class Journal:
 
     def waits_of_losers(self, race: str, winner: int) -> list[int]:
         """Returns the `drop` of a race: the waits that are open, or have taken a signal."""
-        latest = ((number, self.latest[self._wait_keys[number]]) for number in self._below_losers(race, winner))
-        return [
-            number
-            for number, entry in latest
-            if entry["state"] == "waiting" or (entry["kind"], entry["state"]) == ("signal", "completed")
-        ]
+        newest = {self._wait_keys[number]: number for number in self._below_losers(race, winner)}
+        return [number for key, number in newest.items() if _is_open_or_signalled(self.latest[key])]
 
     def _below_losers(self, race: str, winner: int) -> list[int]:
         return [number for number, position in self._waits.get(race, {}).items() if position != str(winner)]
@@ -130,6 +126,11 @@ class Journal:
             for branch, call in calls_above(entry["key"]) if entry["kind"] != "race" else ():
                 begun[branch][call] = max(begun[branch].get(call, 0), entry.get("begunAfter", 0))
         return {branch: heapq.nlargest(2, zip(calls.values(), calls)) for branch, calls in begun.items()}
+
+
+def _is_open_or_signalled(last: Entry) -> bool:
+    is_open = last["state"] == "waiting" and not last.get("earlier")
+    return is_open or (last["kind"], last["state"]) == ("signal", "completed")
 
 
 def forks_above(key: str) -> Iterator[tuple[str, str]]:

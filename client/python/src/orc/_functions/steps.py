@@ -45,6 +45,8 @@ async def run_step(branch: Branch, key: str, step: Step) -> Any:
             await branch.suspend(handover)
         if step.has_effects:
             await branch.write({**head, "state": "started"})
+        else:
+            branch.execution.running_steps.add(key)
         if not step.has_effects or branch.execution.journal.latest[key]["state"] == "started":
             await branch.write({**head, **await _outcome(branch, key, step, convert)})
 
