@@ -1,6 +1,6 @@
 //! Reads the top level of a workflow document and assembles the definition from its parts.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use orc_domain::{Definition, DefinitionId, Json, Text};
 use sha2::{Digest, Sha256};
@@ -86,8 +86,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, root: &Node) -> Result<Compiled, 
     let mode = read_mode(reader, root, &drafts);
     check_growth(reader, root)?;
     let ids = collect_ids(reader, root, &drafts, &handlers)?;
-    limits::warn_of_jobs(&mut reader.report, root, &drafts, timeout);
-    placeholders::check(reader, root);
+    warn_of_steps(reader, root, &drafts, timeout);
     let (uses, mut linker) = (std::mem::take(&mut reader.uses), Linker::new(reader, ids));
     let (mut steps, ended) = linker.steps(drafts, mode);
     let handlers = handlers.link(&mut linker, &ended);
@@ -132,6 +131,12 @@ pub(super) fn compile(reader: &mut Reader<'_>, root: &Node) -> Result<Compiled, 
         secrets,
         is_of_repository: root.get("checkout").is_some(),
     })
+}
+
+fn warn_of_steps(reader: &mut Reader<'_>, root: &Node, steps: &[Draft<'_>], timeout: Duration) {
+    limits::warn_of_jobs(&mut reader.report, root, steps, timeout);
+    order_warnings::warn_of_unreachable_handlers(&mut reader.report, root, steps);
+    placeholders::check(reader, root);
 }
 
 /// Reports unknown fields. Returns false if the document is not a workflow at all.

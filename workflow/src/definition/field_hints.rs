@@ -48,7 +48,7 @@ const FOREIGN: [(&[&str], &str, &str); 45] = [
     (
         &["when", "only", "rules"],
         "needs",
-        "write `if`, such as `if: git.branch == 'main'`, or `manual: true`",
+        "write `manual: true` if a person starts the step, or else `if`, such as `if: git.branch == 'main'`",
     ),
     (&["sleep"], "needs", "write a step of its own, such as `wait: 30s`"),
     (
@@ -93,7 +93,7 @@ pub(super) const PORT: &str = "steps with an `image` need no port, and use the s
 
 pub(super) const JUNIT: &str = "write `reports: { junit: PATH }` on the step that runs the tests";
 
-pub(super) const CRON: &str = "write `cron: [{ schedule: \"0 3 * * *\" }]`";
+pub(super) const CRON: &str = "write `cron: [{ schedule: \"…\" }]`";
 
 pub(super) const JOBS: &str = "write `steps` as a list, in which a job is a step with `id` and its own `steps`. To \
                                start the jobs at once, add `mode: graph`, and `workspace: true` on each";

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{error::Report, names::inner_steps, step::Draft};
+use super::{error::Report, names::inner_steps, step::Draft, tree::Node};
 
 /// One `needs` turns a whole sequence into a graph. Call this for a list without a `mode`.
 pub(super) fn check_inferred_graph(report: &mut Report, steps: &[Draft<'_>]) {
@@ -49,4 +49,32 @@ fn reads_other_step(step: &Draft<'_>) -> bool {
 fn share_image(one: &Draft<'_>, other: &Draft<'_>) -> bool {
     let images = one.node.get("image").zip(other.node.get("image"));
     images.is_some_and(|(one, other)| one.text() == other.text())
+}
+
+/// Warns about an `if` that tests for the failure of a step, but cannot start its own step after one.
+pub(super) fn warn_of_unreachable_handlers(report: &mut Report, root: &Node, steps: &[Draft<'_>]) {
+    let all = Vec::from_iter(steps.iter().flat_map(|step| inner_steps(step).into_iter().chain([step])));
+    let mut nodes = all.iter().map(|step| step.node).chain(root.get("defaults"));
+    if nodes.any(|node| node.get("continueOnError").or(node.get("join")).is_some()) {
+        return;
+    }
+    for step in steps {
+        let Some((node, condition)) = step.node.get("if").zip(step.only_if.as_deref()) else { continue };
+        let condition = condition.replace('"', "'").replace(' ', "");
+        let is_tested = |other: &&Draft<'_>| {
+            ["status=='failed'", "conclusion=='failure'"]
+                .iter()
+                .any(|test| condition.contains(&format!("steps.{}.{test}", other.id)))
+        };
+        if !["failure()", "always()", "||", "!", "?"].iter().any(|sign| condition.contains(sign))
+            && let Some(failed) = steps.iter().find(is_tested)
+        {
+            let warning = format!(
+                "this step never runs, because a failure of `{}` skips each step without `failure()` or `always()` in its \
+                 `if`: write `if: failure()`",
+                failed.id
+            );
+            report.advise(node, &warning);
+        }
+    }
 }

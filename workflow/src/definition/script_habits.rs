@@ -105,6 +105,9 @@ pub(super) fn check(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) {
         reader.report.warn_since_0_4(node, &warning);
     }
     super::script_slips::check(reader, step, node, &text);
+    if knows_caller && own.workspace.is_none() && !reader.report.is_of_repository {
+        super::script_slips::check_files(reader, step, node, &text);
+    }
     advise_on_processes(reader, node, &text, line);
     advise_on_tools(reader, node, &text);
 }

@@ -1,5 +1,7 @@
 //! Warns about commands that a person's terminal forgives, and a step does not. All of these checks guess.
 
+use std::collections::BTreeSet;
+
 use super::{
     placeholders::is_capitalized,
     read::Reader,
@@ -33,6 +35,8 @@ pub(super) struct Earlier {
     has_installed: bool,
     /// `npm test` came before any installation.
     has_tested_first: bool,
+    /// The files that scripts without a workspace have left in their own folders.
+    lost_files: BTreeSet<String>,
 }
 
 pub(super) fn check(reader: &mut Reader<'_>, step: &Node, script: &Node, text: &ShellText) {
@@ -72,6 +76,36 @@ pub(super) fn check(reader: &mut Reader<'_>, step: &Node, script: &Node, text: &
     }
     earlier.has_activated |= is_active;
     warnings.iter().for_each(|warning| reader.report.advise(script, warning));
+}
+
+/// Warns about a file that an earlier script has written into a folder of its own. The step must have no workspace.
+pub(super) fn check_files(reader: &mut Reader<'_>, step: &Node, script: &Node, text: &ShellText) {
+    let is_file = |word: &&str| {
+        word.contains('.')
+            && word.starts_with(is_of_name)
+            && word.chars().all(|sign| is_of_name(sign) || "./-".contains(sign))
+    };
+    let (mut written, mut missing) = (BTreeSet::new(), None);
+    for command in &text.commands {
+        let code = command.code.replace(">>", ">").replace('>', " > ");
+        let words = Vec::from_iter(code.split_whitespace().map(|word| word.trim_start_matches("./")));
+        for (before, word) in [""].iter().chain(&words).zip(&words).filter(|(_, word)| is_file(word)) {
+            if [">", "-o", "-O", "--output", "tee", "touch"].contains(before) {
+                written.insert((*word).to_owned());
+            } else if !written.contains(*word) && reader.earlier_scripts.lost_files.contains(*word) {
+                missing.get_or_insert_with(|| (*word).to_owned());
+            }
+        }
+    }
+    reader.earlier_scripts.lost_files.extend(written);
+    if let Some(file) =
+        missing.filter(|_| ["files", "cache", "checkout"].iter().all(|field| step.get(field).is_none()))
+    {
+        let warning = format!(
+            "an earlier script writes `{file}`, but this one starts in an empty folder: add `workspace: true` at the top"
+        );
+        reader.report.advise(script, &warning);
+    }
 }
 
 fn slip(command: &Command) -> Option<String> {

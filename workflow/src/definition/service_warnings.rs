@@ -1,4 +1,5 @@
-//! Warns about a step that looks for a service's container on `localhost`, where GitHub Actions publishes it.
+//! Warns about a service's container that cannot start, or that a step looks for on `localhost`, where GitHub Actions
+//! publishes it.
 
 use std::collections::BTreeMap;
 
@@ -18,6 +19,28 @@ const USUAL_PORTS: [(&str, u64); 8] = [
     ("mongo", 27017),
     ("rabbitmq", 5672),
 ];
+
+/// Images that exit at their start without a password, and the variable for it.
+const PASSWORDS: [(&str, &str); 3] = [
+    ("postgres", "POSTGRES_PASSWORD"),
+    ("mysql", "MYSQL_ROOT_PASSWORD"),
+    ("mariadb", "MARIADB_ROOT_PASSWORD"),
+];
+
+pub(super) fn check_password(reader: &mut Reader<'_>, service: &Node) {
+    let image = service.get("image").unwrap_or(service);
+    let name = image.get("name").unwrap_or(image).text().and_then(|name| name.split([':', '@']).next());
+    let Some((image, variable)) = PASSWORDS.into_iter().find(|(known, _)| name == Some(*known)) else {
+        return;
+    };
+    let env = service.get("env").and_then(Node::entries).unwrap_or_default();
+    if !env.iter().any(|entry| entry.key.contains("PASSWORD") || entry.key.contains("AUTH_METHOD")) {
+        let warning = format!(
+            "the image `{image}` exits at once without a password: give this service `env: {{ {variable}: test }}`"
+        );
+        reader.report.advise(service, &warning);
+    }
+}
 
 /// `group` is the setup of services that the step gets.
 pub(super) fn check(

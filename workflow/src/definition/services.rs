@@ -44,6 +44,9 @@ impl Group {
             {
                 reader.report.at(node.get(name).unwrap_or(node), code::CONFLICT, message);
             }
+            if let Some(node) = node.get(name) {
+                super::service_warnings::check_password(reader, node);
+            }
             setup[if is_process(service) { "processes" } else { "containers" }][name] = service.clone();
         }
         if setup["processes"] != json!({}) {

@@ -252,7 +252,7 @@ fn a_file_with_inputs_is_asked_for_its_triggers() {
 fn a_service_is_not_on_its_own_port_of_localhost() {
     let step =
         |fields: &str| format!("- {{ id: b, {fields}, services: {{ my-db: {{ image: a, port: 80 }} }} }}");
-    let block = "- { id: b, image: a, env: { URL: 'localhost:5432' }, services: { db: 'postgres:16' }, steps: [STEP] }";
+    let block = "- { id: b, image: a, env: { URL: 'localhost:5432' }, services: { db: 'acme/postgres:16' }, steps: [STEP] }";
     check(
         REPOSITORY,
         &[
@@ -375,7 +375,7 @@ fn a_known_variable_in_env_is_answered_with_its_export() {
 fn the_free_port_of_a_database_is_asked_for_once() {
     let job = |env: &str, script: &str| {
         format!(
-            "- {{ id: b, services: {{ db: {{ image: postgres, port: 5432 }} }}, env: {{ {env} }}, \
+            "- {{ id: b, services: {{ db: {{ image: acme/postgres, port: 5432 }} }}, env: {{ {env} }}, \
              steps: [{{ run: x }}, {{ run: '{script}' }}] }}"
         )
     };

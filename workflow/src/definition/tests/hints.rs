@@ -13,7 +13,7 @@ fn an_unknown_field_is_answered_with_the_right_one() {
         ("", "run: x, depends_on: b", "hint: write `needs`"),
         ("", "script: x", "hint: write `run`"),
         ("", "run: x, allowFailure: true", "hint: write `continueOnError`"),
-        ("", "run: x, when: always", "hint: write `if`"),
+        ("", "run: x, when: always", "or else `if`"),
         ("", "run: x, sleep: 5", "`wait: 30s`"),
         ("", "run: x, maxParallel: 2", "inside `matrix` or `foreach`"),
         ("", "rnu: x", "did you mean `run`?"),

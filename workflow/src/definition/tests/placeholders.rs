@@ -133,3 +133,40 @@ fn a_habit_of_the_terminal_gets_a_warning() {
         ("- { run: x, artifacts: { paths: [dist/], expire_in: 1 week } }", "`expire_in` is one of its own"),
     ]);
 }
+
+#[test]
+fn a_step_for_a_failure_needs_a_status_function() {
+    let steps = |first: &str, condition: &str| {
+        format!("- {{ id: a, run: x{first} }}\n- {{ run: y, if: \"{condition}\" }}")
+    };
+    check(&[
+        (&steps("", "steps.a.status == 'failed'"), "this step never runs"),
+        (&steps("", "git.pr > 0 && steps.a.conclusion == 'failure'"), "write `if: failure()`"),
+        (&steps("", "always() && steps.a.status == 'failed'"), ""),
+        (&steps(", continueOnError: true", "steps.a.status == 'failed'"), ""),
+    ]);
+}
+
+#[test]
+fn a_database_needs_a_password() {
+    let step = |service: &str| format!("- {{ run: x, image: a, services: {{ db: {service} }} }}");
+    check(&[
+        (&step("'postgres:17'"), "`env: { POSTGRES_PASSWORD: test }`"),
+        (&step("{ image: mysql, env: { MYSQL_DATABASE: a } }"), "MYSQL_ROOT_PASSWORD"),
+        (&step("{ image: postgres, env: { POSTGRES_HOST_AUTH_METHOD: trust } }"), ""),
+        (&step("acme/postgres"), ""),
+    ]);
+}
+
+#[test]
+fn a_file_does_not_reach_the_next_script_without_a_workspace() {
+    for (steps, is_lost) in [
+        ("- run: curl -o a.csv $URL\n- run: wc -l ./a.csv", true),
+        ("- run: date >a.csv\n- run: date >a.csv; wc -l a.csv", false),
+        ("- run: date >/tmp/a.csv\n- run: wc -l /tmp/a.csv", false),
+        ("- run: date >a.csv\n- run: wc -l a.csv\nworkspace: true", false),
+    ] {
+        let warnings = compiled(&workflow(steps)).warnings.concat();
+        assert_eq!(warnings.contains("starts in an empty folder"), is_lost, "{steps}");
+    }
+}
