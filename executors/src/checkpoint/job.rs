@@ -66,17 +66,21 @@ pub(super) struct JobHead {
     pub(super) root: PathBuf,
     /// Only a job with unconfined steps has a `TMPDIR`, and has seen its paths.
     pub(super) temp: Option<PathBuf>,
-    /// The name and the exact version of each copy of a tool that no step has changed.
-    pub(super) tools: Vec<(Area, String, String)>,
+    pub(super) tools: Vec<UnchangedTool>,
     cache_count: usize,
     areas: Vec<Area>,
     /// The private files that mark restored caches, and a home of the job.
+    #[serde(alias = "cache_marks")]
     marks: Vec<String>,
     /// A sample of the entries whose owner or special bits a restore loses.
     inexact: Option<String>,
     /// A sample of the named pipes and devices, which a restore lacks.
     pipes: Option<String>,
 }
+
+/// A copy of a tool that no step has changed, with its name and its exact version. An older seal lacks that version.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct UnchangedTool(pub(super) Area, pub(super) String, #[serde(default)] pub(super) String);
 
 impl JobHead {
     /// Says how the job differs in the `folder` into which it was restored.
@@ -140,7 +144,7 @@ impl ListedJob {
                             installed(&copies)?
                                 .into_iter()
                                 .filter(|(name, _)| !changed.contains(name))
-                                .map(|(name, exact)| (area, name, exact)),
+                                .map(|(name, exact)| UnchangedTool(area, name, exact)),
                         );
                         changed
                     }

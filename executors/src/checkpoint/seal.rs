@@ -87,7 +87,7 @@ async fn fill(
     order.create = true;
     let workspace = workspaces.enter_when_free(ctx, &order, None).await?;
     let folder = StoredFolder::of(&workspace);
-    for (area, name, exact) in linked.job.iter().flat_map(|job| &job.head.tools) {
+    for super::job::UnchangedTool(area, name, exact) in linked.job.iter().flat_map(|job| &job.head.tools) {
         let Some(copies) = area.path(&folder) else { continue };
         crate::toolchains::reinstall(ctx, workspaces, &copies, name, exact, *area == Area::ConfinedTools)
             .boxed()

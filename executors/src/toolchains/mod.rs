@@ -102,7 +102,7 @@ pub(crate) async fn reinstall(
     is_confined: bool,
 ) -> Result<(), TaskError> {
     let named = name.split_once('-').and_then(|(tool, text)| Tool::of_name(tool).zip(version(text)));
-    let named = named.filter(|_| version(exact).is_some());
+    let named = named.filter(|_| exact.is_empty() || version(exact).is_some());
     let Some(((tool, version), program)) = named.zip(MICROMAMBA.as_deref()) else {
         let message = format!("this worker cannot install {name:.40} in version {exact:.40}");
         return Err(TaskError::permanent(TOOL_UNAVAILABLE, message));
