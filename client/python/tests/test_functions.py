@@ -445,13 +445,14 @@ def test_a_pause_keeps_the_result_of_a_running_step(orc, name):
         assert journal(orc, run) == ["both#0/0/first#0 completed", "both#0/1/slow#0 completed"]
 
 
-def test_a_function_does_not_restart_with_a_hidden_secret(orc, name):
+def test_a_function_does_not_restart_with_a_hidden_secret(secured, name):
     @function(name, retries=0)
     async def poll(given, flow):
         if "round" not in given:
             await flow.restart({**given, "round": 2})
 
-    orc.request("PUT", "/secrets/POLL_TOKEN", body={"value": "a-long-private-value"})
     steps = [{"id": "main", "action": name, "with": {"token": "${{ secrets.POLL_TOKEN }}"}}]
-    with Worker([poll]), pytest.raises(NotCompletedError, match="its input has a secret"):
-        orc.runs.start({"name": name, "steps": steps}).result(PATIENCE)
+    with OrchestratorSync(**secured.settings) as orc, Worker([poll], **secured.settings):
+        orc.request("PUT", "/secrets/POLL_TOKEN", body={"value": "a-long-private-value"})
+        with pytest.raises(NotCompletedError, match="its input has a secret"):
+            orc.runs.start({"name": name, "secrets": ["POLL_TOKEN"], "steps": steps}).result(PATIENCE)
