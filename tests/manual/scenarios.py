@@ -85,7 +85,7 @@ def examples(session: Session) -> None:
     session.sandbox.copy_examples()
     session.start_dev()
     session.run_inline("orc run examples/")
-    session.run_inline("orc workflow validate")
+    session.run_inline("orc validate")
 
 
 @page("docs/agents/transcripts.md")
