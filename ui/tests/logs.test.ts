@@ -205,7 +205,7 @@ test('only web addresses become links', async () => {
   const page = await dashboard.open(`runs/${log.run}?tab=logs`);
   await expect.poll(() => lastLine(page)).toBe('javascript:alert(1) click https://bank.test@a.test');
   expect(await firstLine(page)).toBe('Local: (http://localhost:5173/).');
-  const link = page.getByRole('log').getByRole('link');
+  const link = page.locator('.logs-text').getByRole('link');
   expect(await link.getAttribute('href')).toBe('http://localhost:5173/');
   expect(await link.getAttribute('rel')).toBe('noopener noreferrer');
 });

@@ -158,6 +158,7 @@ export class LogWindow {
       });
       if (!page.more) {
         this.#wanted = undefined;
+        this.follows.value = true;
         return this.#open('end');
       }
       [from, passed] = [page.next, passed + page.items.length];
