@@ -11,6 +11,7 @@ use crate::repositories::comment_text::prose_lines;
 /// The trackers' clients cut a body at the last character within this size.
 const BODY_BYTES_MAX: usize = 64 << 10;
 const NAME_CHARS_MAX: usize = 100;
+const BRANCH_LINES_MAX: usize = 10;
 const TASK_MARKER_START: &str = "<!-- orc:task ";
 pub(in crate::repositories) const BLOCKED_BY: &str = "Blocked by";
 pub(in crate::repositories) const PART_OF: &str = "Part of";
@@ -39,16 +40,36 @@ pub(in crate::repositories) fn priority_named(word: &str) -> Option<Priority> {
     Priority::ALL.into_iter().find(|(_, name)| name.eq_ignore_ascii_case(word)).map(|(priority, _)| priority)
 }
 
-/// Gitea's field, or a line `Branch: release-1`. Several words or differing lines give a text with a space. No branch has
-/// such a name, so the issue waits.
+/// Gitea's field, a line `Branch: release-1`, or a form's field `Branch`. Several words or differing names give a text
+/// with a space. No branch has such a name, so the issue waits.
 pub(in crate::repositories) fn branch(issue: &Issue) -> Option<String> {
-    let name_in = |line: &str| {
-        let rest = rest_after(line, "Branch")?.trim_start_matches(['*', '_']).strip_prefix(':')?;
-        let name = rest.trim_start_matches('_').replace(['`', '*'], "");
-        Some(name.trim().to_owned()).filter(|name| !name.is_empty())
-    };
-    let names: BTreeSet<String> = prose_lines(&issue.body).into_iter().filter_map(name_in).collect();
-    issue.branch.clone().or_else(|| (!names.is_empty()).then(|| Vec::from_iter(names).join(" and ")))
+    let (lines, mut values) = (prose_lines(&issue.body), Vec::<&str>::new());
+    for (place, line) in lines.iter().enumerate() {
+        let Some(rest) = rest_after(line, "Branch") else { continue };
+        if rest.trim_matches([' ', ':', '*', '_']).is_empty() {
+            values.extend(branches_below(line, &lines[place + 1..]));
+        } else {
+            values.extend(rest.trim_start_matches(['*', '_']).strip_prefix(':'));
+        }
+    }
+    let name_in = |value: &str| value.trim_start_matches('_').replace(['`', '*'], "").trim().to_owned();
+    let written = values.into_iter().map(name_in).filter(|name| !says_none(name));
+    let names: BTreeSet<String> = written.chain(issue.branch.clone()).collect();
+    (!names.is_empty()).then(|| Vec::from_iter(names).join(" and "))
+}
+
+/// The paragraph below the bare word `Branch`. Unless that is a heading, a template's next field may follow at once, so
+/// only single words count.
+fn branches_below<'a>(caption: &str, below: &[&'a str]) -> Vec<&'a str> {
+    let is_caption = caption.trim_end().ends_with([':', '*']);
+    let is_name = |value: &str| is_heading(caption) || is_caption && !value.contains([' ', ':']);
+    let paragraph = below.iter().copied().skip_while(|line| is_invisible(line));
+    paragraph
+        .take_while(|line| !is_invisible(line) && !is_heading(line))
+        .map(|line| list_item(line).unwrap_or(line).trim())
+        .take_while(|value| is_name(value))
+        .take(BRANCH_LINES_MAX)
+        .collect()
 }
 
 #[derive(Default)]
@@ -63,8 +84,10 @@ pub(in crate::repositories) struct NamedBlockers {
 enum Context {
     Other,
     /// A bare `Blocked by`.
+    Caption,
+    /// The same words as a heading, which is how a form writes a field. Any text below it is a value.
     Heading,
-    /// The list below such a heading.
+    /// The list below either of them.
     List,
     /// A line with blockers, which the next one may continue.
     Line,
@@ -80,16 +103,20 @@ pub(in crate::repositories) fn named_blockers(issue: &Issue, prefix: &str) -> Na
         let (item, has_reference) = (list_item(line), words(line).any(is_reference));
         let begins_with_reference = words(item.unwrap_or(line)).next().is_some_and(is_reference);
         let (text, next) = match (rest, context) {
-            (Some(""), _) => ("", Context::Heading),
+            (Some(""), _) if is_heading(line) => ("", Context::Heading),
+            (Some(""), _) => ("", Context::Caption),
             (Some(rest), _) => (rest, Context::Line),
-            (None, Context::Heading | Context::List) if line.trim().is_empty() => ("", context),
-            (None, Context::Heading | Context::List) if item.is_some() => {
+            (None, Context::Caption | Context::Heading | Context::List) if is_invisible(line) => {
+                ("", context)
+            }
+            (None, Context::Caption | Context::Heading | Context::List) if item.is_some() => {
                 (item.unwrap_or(line), Context::List)
             }
             (None, Context::List) if line.starts_with([' ', '\t']) => {
                 (if has_reference { line } else { "" }, Context::List)
             }
-            (None, Context::Heading) if has_reference => (line, Context::Line),
+            (None, Context::Caption) if has_reference => (line, Context::Line),
+            (None, Context::Heading) if !is_heading(line) => (line, Context::Line),
             (None, Context::Line) if begins_with_reference => (line, Context::Line),
             (None, _) => ("", Context::Other),
         };
@@ -105,9 +132,7 @@ pub(in crate::repositories) fn named_blockers(issue: &Issue, prefix: &str) -> Na
 impl NamedBlockers {
     fn add(&mut self, text: &str, prefix: &str, own_url: &str) {
         let references: Vec<&str> = words(text).filter(|word| is_reference(word)).collect();
-        if references.is_empty()
-            && !["", "-", "n/a", "none", "nothing"].contains(&text.to_lowercase().as_str())
-        {
+        if references.is_empty() && !says_none(text) {
             self.others.insert(format!("\"{}\"", one_line(text, NAME_CHARS_MAX)));
         }
         let folder = own_url.trim_end_matches(|sign: char| sign.is_ascii_digit());
@@ -124,6 +149,23 @@ impl NamedBlockers {
             };
         }
     }
+}
+
+/// GitHub and Gitea write `_No response_` for a field of a form that was left empty.
+fn says_none(value: &str) -> bool {
+    let plain = value.trim_matches([' ', '*', '_', '.', '-']).to_lowercase();
+    ["", "n/a", "no response", "none", "nothing"].contains(&plain.as_str())
+}
+
+fn is_heading(line: &str) -> bool {
+    let text = line.trim_start();
+    text.starts_with('#') && text.trim_start_matches('#').starts_with([' ', '\t'])
+}
+
+/// A template may have a hint between a heading and its value.
+fn is_invisible(line: &str) -> bool {
+    let text = line.trim();
+    text.is_empty() || text.starts_with("<!--") && (text.ends_with("-->") || !text.contains("-->"))
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
@@ -221,6 +263,44 @@ mod tests {
             ("See branch: a", None),
         ] {
             assert_eq!(branch(&with_body(body)).as_deref(), expected, "{body}");
+        }
+    }
+
+    #[test]
+    fn the_field_of_a_form_names_the_branch() {
+        for (body, expected) in [
+            ("### Branch\r\n\r\nrelease-1\r\n\r\n### Steps\r\n\r\nRun", Some("release-1")),
+            ("## Branch:\n<!-- Such as\nmain\n-->\n- `a`\n\nText", Some("a")),
+            ("### Branch\n\na, b", Some("a, b")),
+            ("### Branch\n\n- a\n- b", Some("a and b")),
+            ("**Branch**\na\nVersion: 3", Some("a")),
+            ("### Branch\n\n_No response_\n\n### Steps", None),
+            ("### Branch\n\n### Steps\n\nRun", None),
+            ("Branch:\nVersion:\n\n- Branch\n- Leaf", None),
+            ("### Branch protection\n\nmain", None),
+        ] {
+            assert_eq!(branch(&with_body(body)).as_deref(), expected, "{body}");
+        }
+    }
+
+    #[test]
+    fn the_branch_of_gitea_does_not_overrule_the_body() {
+        for (body, expected) in [("", "main"), ("Branch: main", "main"), ("Branch: old", "main and old")] {
+            let issue = Issue { branch: Some("main".to_owned()), ..with_body(body) };
+            assert_eq!(branch(&issue).as_deref(), Some(expected), "{body}");
+        }
+    }
+
+    #[test]
+    fn a_field_of_a_form_without_a_reference_holds_the_issue() {
+        for (body, expected) in [
+            ("### Blocked by\n\n12", "\"12\""),
+            ("## Blocked by\n<!-- Such as #1 -->\nThe move", "\"The move\""),
+            ("### Blocked by\n\nNone.", ""),
+            ("### Blocked by\n\n### Related to #5\n\nText", ""),
+        ] {
+            let NamedBlockers { numbers, others } = named_blockers(&with_body(body), "#");
+            assert_eq!((numbers.len(), String::from_iter(others).as_str()), (0, expected), "{body}");
         }
     }
 
