@@ -14,8 +14,8 @@ pub(super) fn is_written_by_orc(text: &str) -> bool {
     text.lines().any(|line| line.starts_with("<!-- orc"))
 }
 
-/// The lines outside code blocks and HTML comments. A command in an example, in a pasted log or in the hidden part of a
-/// template is not the author's own.
+/// The lines outside code blocks, HTML comments and quotations without `>`. A command in an example, in a pasted log or
+/// in the hidden part of a template is not the author's own.
 pub(super) fn prose_lines(text: &str) -> Vec<&str> {
     let (mut lines, mut from) = (Vec::new(), 0);
     for (event, range) in Parser::new(text).into_offset_iter() {
@@ -30,7 +30,30 @@ pub(super) fn prose_lines(text: &str) -> Vec<&str> {
         }
     }
     lines.extend(text[from..].lines());
-    lines
+    outside_fenced_quotations(lines)
+}
+
+/// GitLab quotes the lines between two `>>>`, and each host those in a `<blockquote>`.
+fn outside_fenced_quotations(lines: Vec<&str>) -> Vec<&str> {
+    const FENCE: &str = ">>>";
+    const END_TAG: &str = "</blockquote>";
+    let (mut kept, mut open) = (Vec::new(), None::<(usize, &str)>);
+    for line in lines {
+        kept.push(line);
+        let text = line.trim();
+        match open {
+            Some((count, end)) if text == end || end == END_TAG && text.contains(end) => {
+                kept.truncate(count);
+                open = None;
+            }
+            None if text == FENCE => open = Some((kept.len(), FENCE)),
+            None if text.starts_with("<blockquote") && !text.contains(END_TAG) => {
+                open = Some((kept.len(), END_TAG));
+            }
+            _ => {}
+        }
+    }
+    kept
 }
 
 /// The lines that begin inside a comment or a `<pre>` of this HTML. Whole lines are cut, so that no word moves to the
@@ -43,6 +66,20 @@ fn enclosed_lines(text: &str, html: Range<usize>) -> Option<Range<usize>> {
     let end = block.rfind(closing).filter(|end| *end > start).unwrap_or(block.len());
     let next_line = |at: usize| text[at..].find('\n').map_or(text.len(), |length| at + length + 1);
     Some(next_line(offset + start)..next_line(offset + end))
+}
+
+/// Markdown counts a line directly below a `>` as quoted. Its author may have left out the empty line, or may have pasted
+/// several lines of a stranger. A command that this text lacks is therefore in doubt.
+pub(super) fn without_quotations(text: &str) -> String {
+    let (mut parts, mut from) = (Vec::new(), 0);
+    for (event, range) in Parser::new(text).into_offset_iter() {
+        if matches!(event, Event::Start(Tag::BlockQuote(_))) && range.start >= from {
+            parts.push(&text[from..range.start]);
+            from = range.end;
+        }
+    }
+    parts.push(&text[from..]);
+    parts.join("\n")
 }
 
 /// Marks the text if it loses its end.
@@ -67,6 +104,18 @@ mod tests {
             ("    /a\n\t/b\n /c", "/c"),
         ] {
             assert_eq!(prose_lines(text).concat().trim(), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_fenced_quotation_holds_no_command() {
+        for (text, expected) in [
+            (">>>\r\n/a\r\n\r\n>>>\r\n/b", ">>>|/b"),
+            ("<blockquote>\n\n/a\n\nb</blockquote>\n\n/c", "<blockquote>||/c"),
+            ("<blockquote>a</blockquote>\n\n/b", "<blockquote>a</blockquote>||/b"),
+            (">>>\n\n/a", ">>>||/a"),
+        ] {
+            assert_eq!(prose_lines(text).join("|"), expected, "{text}");
         }
     }
 

@@ -11,6 +11,7 @@ use serde_json::json;
 use super::{
     files::WorkflowFile,
     issues::SAME_REQUEST_FOR,
+    orders::QUOTED,
     reactions::triggers_of,
     resolve::{CLOSED, RESTORED, Resolved},
     reviews::Review,
@@ -19,7 +20,7 @@ use super::{
 use crate::repositories::{
     RepositoryError,
     actions::is_left_to_agent,
-    comment_text::{COMMAND, COMMIT_DIGITS_MIN, is_written_by_orc, prose_lines},
+    comment_text::{COMMAND, COMMIT_DIGITS_MIN, is_written_by_orc, prose_lines, without_quotations},
     deliveries,
     host_ci::HostCi,
     is_of_agent, login_of, reference,
@@ -217,6 +218,9 @@ impl Turn<'_> {
         }
         if self.service.precedes_restore(comment.at) {
             return Ok(Verdict::Doubt(RESTORED, call.command));
+        }
+        if call_in(&without_quotations(&comment.body), &files).as_ref() != Some(&call) {
+            return Ok(Verdict::Doubt(QUOTED, call.command));
         }
         let edited = self.hosts.edited_comments(&self.remote, Thread::PullRequest(request.number)).await?;
         if edited.contains(&comment.id) {

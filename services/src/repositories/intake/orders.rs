@@ -20,6 +20,7 @@ use crate::repositories::{
 };
 
 const TOO_OLD: &str = "the comment is older than 48 hours";
+pub(super) const QUOTED: &str = "no empty line separates the command from the quotation above it";
 
 #[derive(Default)]
 pub(super) struct Unheard {
@@ -66,6 +67,7 @@ impl Turn<'_> {
             let doubt = match edited.contains(&comment.id) {
                 true => Some("the comment is edited"),
                 false if comment.at.0 < oldest => Some(TOO_OLD),
+                false if order.may_be_quoted(&comment.body) => Some(QUOTED),
                 false => self.service.precedes_restore(comment.at).then_some(RESTORED),
             };
             unheard.orders.push(Heard { thread, comment, order, doubt });

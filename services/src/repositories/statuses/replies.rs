@@ -153,10 +153,16 @@ fn waiting_steps(state: &State) -> Vec<(RunId, StepIx)> {
     state.approvals_with_commit().take(WAITING_STEPS_MAX).collect()
 }
 
+/// A reply may quote the question first.
 fn reply_in(body: &str) -> Option<&str> {
-    let rest =
-        body.trim_start().strip_prefix(COMMAND).filter(|rest| rest.starts_with(char::is_whitespace))?;
+    let mut own = body.trim_start();
+    while own.starts_with('>') {
+        own = own.split_once('\n')?.1.trim_start();
+    }
+    let rest = own.strip_prefix(COMMAND).filter(|rest| rest.starts_with(char::is_whitespace))?;
     let reply = rest.trim();
+    // The command may be inside a quotation that has no `>` on its lines.
+    Order::all_in(body).next()?;
     // Other words, such as `retry`, may be the answer.
     let steers = Order::all_in(body).any(|order| matches!(order, Order::Stop | Order::Status));
     (!reply.is_empty() && !steers && !is_written_by_orc(body)).then_some(reply)
@@ -176,6 +182,17 @@ mod tests {
             ("/orchid", None),
             ("> /orc Blue", None),
             ("/orc Blue\n\n<!-- orc 12 -->", None),
+        ] {
+            assert_eq!(reply_in(body), expected, "{body}");
+        }
+    }
+
+    #[test]
+    fn a_reply_below_the_quoted_question_answers_it() {
+        for (body, expected) in [
+            ("> Colour?\r\n>\r\n> <!-- orc 12 -->\r\n\r\n/orc Blue", Some("Blue")),
+            ("> Colour?\n/orc Blue", Some("Blue")),
+            (">>>\n/orc Blue\n>>>", None),
         ] {
             assert_eq!(reply_in(body), expected, "{body}");
         }

@@ -3,7 +3,7 @@
 use orc_internal::git_host::{Comment, HostError};
 
 use crate::repositories::{
-    comment_text::{COMMAND, is_written_by_orc, prose_lines},
+    comment_text::{COMMAND, is_written_by_orc, prose_lines, without_quotations},
     place::Place,
 };
 
@@ -43,6 +43,13 @@ impl Order {
     pub(in crate::repositories) fn all_in(body: &str) -> impl Iterator<Item = Order> {
         let lines = prose_lines(body).into_iter().map(|line| line.split_whitespace().collect::<Vec<&str>>());
         lines.filter_map(|words| Some(Order::of_words(words.strip_prefix(&[COMMAND])?)))
+    }
+
+    /// Whether this order of the comment releases work, and stands only directly below a quoted line.
+    pub(in crate::repositories) fn may_be_quoted(self, body: &str) -> bool {
+        let own = without_quotations(body);
+        matches!(self, Order::Retry | Order::Start | Order::Approve)
+            && Order::all_in(&own).all(|order| order != self)
     }
 
     /// `/orc stop using tabs` is advice, and `/orc stop, this is wrong` is not.
@@ -92,6 +99,25 @@ mod tests {
             let comment =
                 Comment { id: 1, author: String::new(), body: body.to_owned(), at: orc_api::Timestamp(0) };
             assert_eq!(Order::of_comment(&comment), expected, "{body}");
+        }
+    }
+
+    #[test]
+    fn an_approval_directly_below_a_quoted_line_is_in_doubt() {
+        for (body, order, expected) in [
+            ("> A guest wrote:\n/orc approve", Approve, true),
+            ("Look:\r\n> > a\r\n> b\r\nc\r\n/orc start\r\n\r\nOdd", Start, true),
+            ("> The plan\n\n/orc approve", Approve, false),
+            ("> The plan\r\n\r\n/orc approve", Approve, false),
+            ("/orc retry\n> It has failed", Retry, false),
+            ("> The plan\n/orc stop", Stop, false),
+            ("> The plan\n/orc Split it", Advice, false),
+        ] {
+            assert_eq!(
+                (Order::all_in(body).min(), order.may_be_quoted(body)),
+                (Some(order), expected),
+                "{body}"
+            );
         }
     }
 }
