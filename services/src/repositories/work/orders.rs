@@ -59,9 +59,12 @@ impl Order {
         let is_filler = |word: &&str| ["", "please", "now"].contains(&plain(word).as_str());
         let Some((first, rest)) = words.split_first() else { return Order::Advice };
         let is_alone = rest.iter().all(is_filler);
-        let ends_clause = plain(first).len() < first.len() || rest.first().is_some_and(is_filler);
+        // Any symbol ends the clause of a stop. After `approve`, an emoji could mean the opposite.
+        let verb = first.trim_end_matches(|sign: char| !sign.is_alphanumeric());
+        let ends_clause = verb.len() < first.len()
+            || rest.first().is_none_or(|next| is_filler(next) || !next.contains(char::is_alphanumeric));
         match plain(first).as_str() {
-            "stop" if is_alone || ends_clause => Order::Stop,
+            _ if verb.eq_ignore_ascii_case("stop") && ends_clause => Order::Stop,
             "retry" if is_alone => Order::Retry,
             "start" if is_alone => Order::Start,
             "approve" if is_alone => Order::Approve,
@@ -100,6 +103,14 @@ mod tests {
                 Comment { id: 1, author: String::new(), body: body.to_owned(), at: orc_api::Timestamp(0) };
             assert_eq!(Order::of_comment(&comment), expected, "{body}");
         }
+    }
+
+    #[test]
+    fn a_stop_before_a_long_dash_or_an_emoji_is_no_advice() {
+        for body in ["/orc stop — wrong issue", "/orc stop 🛑", "/orc stop…", "/orc stop。"] {
+            assert_eq!(Order::all_in(body).min(), Some(Stop), "{body}");
+        }
+        assert_eq!(Order::all_in("/orc approve 👎").min(), Some(Advice));
     }
 
     #[test]
