@@ -144,6 +144,14 @@ describe("Linear as a tracker", { concurrency: true }, () => {
     assert.deepEqual([agent.rounds("Polled").length, linear.deliveries, linear.violations], [1, [], []]);
   });
 
+  test("a label in another case starts its file", async () => {
+    const { site, agent, linear, check } = await connect("bot");
+    linear.workspace.labels.find(({ name }) => name === "agent").name = "Agent";
+    assert.match(await check(), /Linear has the label `agent`/);
+    await site.assign("Respelled", { labels: ["Agent"] });
+    await agent.round("Respelled");
+  });
+
   test("a wrong key or team changes nothing", async () => {
     const { cluster, site, linear } = await connect("bot");
     const set = (team, key) => cluster.orc(["repo", "set", site.host.repository.name, `--tracker=linear:${team}`], { LINEAR_API_KEY: key });

@@ -56,6 +56,16 @@ describe("plans", { concurrency: true }, () => {
     assert.deepEqual(shared.site.blockers(second), [first]);
   });
 
+  test("labels of GitHub in another case start a plan and its task", async () => {
+    const { site, agent } = await connect("github", "hub/case");
+    site.host.repository.labels = ["Agent", "Plan"];
+    agent.script("Case", planOf("Case", "a"));
+    const parent = await site.assign("Case", { labels: ["Plan"] });
+    await site.shows(parent, /The plan needs an approval/);
+    await site.orders(parent, "approve", /is approved/);
+    await site.lands((await tasksOf(site, "Case"))[0].number);
+  });
+
   describe("changes after the proposal", { concurrency: true }, () => {
     const shared = {};
     before(async () => Object.assign(shared, await connect("github", "hub/changes")));

@@ -127,6 +127,22 @@ pub struct Issue {
     /// From 1 for the lowest to 5. Only Linear has such a field.
     #[serde(skip)]
     pub priority: Option<u8>,
+    /// For GitHub and Linear, `Agent` and `agent` are one label. Gitea and GitLab can have both.
+    #[serde(skip)]
+    pub ignores_label_case: bool,
+}
+
+impl Issue {
+    #[must_use]
+    pub fn has_label(&self, name: &str) -> bool {
+        self.labels.iter().any(|label| self.is_same_label(label, name))
+    }
+
+    /// Compares two names as the issue's tracker does.
+    #[must_use]
+    pub fn is_same_label(&self, one: &str, other: &str) -> bool {
+        one == other || self.ignores_label_case && one.to_lowercase() == other.to_lowercase()
+    }
 }
 
 /// The event in which an account added a label to an issue.

@@ -19,10 +19,13 @@ const FIRST_ISSUE_ID = 70_000;
 // The example of a single issue has another shape than the answer.
 const [ISSUE] = operation("GET /repos/{owner}/{repo}/issues").example;
 
+const labelNamed = ({ labels }, name) => labels.find((label) => label.toLowerCase() === name.toLowerCase());
+
 export const REPOSITORY_ROUTES = Object.entries({
   "GET ": ({ repository, settings }) => ({ full_name: repository.name, default_branch: repository.defaultBranch, ...settings }),
   "GET /labels": ({ repository }, { example }) => repository.labels.map((name) => ({ ...example[0], name })),
-  "POST /labels": ({ repository }, { body }) => repository.labels.push(body.name) && body,
+  "POST /labels": ({ repository }, { body }) =>
+    labelNamed(repository, body.name) ? refusal(422, "Validation Failed") : repository.labels.push(body.name) && body,
   "GET /hooks": ({ repository }, { example }) => repository.hooks.map((hook) => ({ ...example[0], ...hook })),
   "POST /hooks": ({ repository }, { body }) => repository.addHook(body),
   "DELETE /hooks/{hook_id}": ({ repository }, { hook_id }) => repository.removeHook(hook_id),
@@ -100,8 +103,8 @@ export const REPOSITORY_ROUTES = Object.entries({
     if (body.state === "closed") repository.tracker.close(issue, "dev");
     return issueView(repository, issue);
   }),
-  "POST /issues/{issue_number}/labels": ofIssue(({ tracker }, issue, { body, example }) => {
-    for (const name of body.labels) tracker.setLabel(issue, name, "dev");
+  "POST /issues/{issue_number}/labels": ofIssue((repository, issue, { body, example }) => {
+    for (const name of body.labels) repository.tracker.setLabel(issue, labelNamed(repository, name) ?? name, "dev");
     return labelsOf(issue).map((name) => ({ ...example[0], name }));
   }),
   "GET /issues/{issue_number}/events": ofIssue((_, issue, { example: [example] }) =>

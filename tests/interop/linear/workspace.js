@@ -107,7 +107,7 @@ export class Workspace {
       },
       issueLabelCreate: ({ input: { name, teamId } }) => {
         const team = byId("Team", this.teams, teamId);
-        if (this.labels.some((label) => label.name === name && [null, team].includes(label.team))) throw inputError("Duplicate label name");
+        if (this.labels.some((label) => label.name.toLowerCase() === name.toLowerCase() && [null, team].includes(label.team))) throw inputError("Duplicate label name");
         return succeeded(this.addLabel(name, team.key));
       },
       issueRelationCreate: ({ input }) => succeeded({ issueRelation: this.#relate(input) }),

@@ -209,7 +209,7 @@ pub(super) fn issue(answer: &Value) -> Result<Option<Issue>, Malformed> {
             .r#ref
             .filter(|name| !name.is_empty())
             .map(|name| name.trim_start_matches("refs/heads/").to_owned()),
-        priority: None,
+        ..Issue::default()
     }))
 }
 

@@ -252,8 +252,7 @@ pub(super) fn issue(answer: &Value) -> Result<Option<Issue>, Malformed> {
         open: issue.state != "closed",
         confidential: issue.confidential,
         changed_at: issue.updated_at,
-        branch: None,
-        priority: None,
+        ..Issue::default()
     }))
 }
 

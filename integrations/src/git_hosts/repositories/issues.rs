@@ -63,7 +63,8 @@ impl Repository<'_> {
 
     fn read_issue(&self, answer: &Value) -> Result<Option<Issue>, Malformed> {
         let issue = by_host!(self.service, issue(answer))?;
-        Ok(issue.map(|issue| Issue { body: cut(issue.body), ..issue }))
+        let ignores_label_case = self.service == Service::GitHub;
+        Ok(issue.map(|issue| Issue { body: cut(issue.body), ignores_label_case, ..issue }))
     }
 
     pub(super) async fn changed_issues(

@@ -10,7 +10,10 @@ const COLOR: &str = "3b4cca";
 
 impl Repository<'_> {
     pub(super) async fn has_label(&self, name: &str) -> Result<bool, HostError> {
-        let is_wanted = |label: &Value| label["name"] == name;
+        // GitHub refuses a second label that differs only in its case.
+        let spelling =
+            |text: &str| if self.service == Service::GitHub { text.to_lowercase() } else { text.to_owned() };
+        let is_wanted = |label: &Value| label["name"].as_str().map(spelling) == Some(spelling(name));
         let own = self.list(self.url(&["labels"], &[]), is_wanted).await;
         let is_own = own.map_err(|failure| self.explain(Need::Issues, failure))?.contains(&true);
         if is_own || self.service != Service::Gitea {

@@ -160,6 +160,7 @@ impl Team<'_> {
                 title: found.title,
                 url: found.url,
                 body,
+                ignores_label_case: true,
                 ..Issue::default()
             })
         };

@@ -138,7 +138,7 @@ impl Team<'_> {
         let query = "query Label($filter: IssueLabelFilter) { result: issueLabels(filter: $filter, first: 1) { nodes { id } } }";
         let homes = json!([{"team": {"null": true}}, {"team": {"key": {"eq": self.key}}}]);
         let mut found: Nodes<Id> =
-            self.call(query, json!({"filter": {"name": {"eq": name}, "or": homes}})).await?;
+            self.call(query, json!({"filter": {"name": {"eqIgnoreCase": name}, "or": homes}})).await?;
         Ok(found.nodes.pop().map(|label| label.id))
     }
 

@@ -113,8 +113,7 @@ impl Action<'_> {
         let Some(issue) = hosts.issue(remote, number).await?.filter(|issue| issue.open) else {
             return Ok(true);
         };
-        let lacks_label =
-            ticket.label.as_ref().is_some_and(|label| issue.labels.iter().all(|name| **name != *label.name));
+        let lacks_label = ticket.label.as_ref().is_some_and(|label| !issue.has_label(&label.name));
         if lacks_label || ticket.is_closed || issue_facts::digest(&issue) != ticket.digest {
             return Ok(true);
         }

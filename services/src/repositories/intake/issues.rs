@@ -1,11 +1,7 @@
 //! The trigger `issue`. A delivery only names the issue. The host's history says who added which label, so a
 //! lost, late or repeated delivery has the same result. A file with an agent starts through its ticket (`steering`).
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use orc_domain::{GitEvent, HeadChange, HostKind, PendingDelivery, Text, Ticket};
 use orc_internal::git_host::{HostError, Issue, Labeling, Thread};
@@ -262,10 +258,7 @@ impl Turn<'_> {
             items.iter().any(|item| item.ticket.label.as_ref().is_some_and(|own| *own.name == **label))
         };
         let has_new_label = issue.open
-            && issue
-                .labels
-                .iter()
-                .any(|label| self.pace.interests.labels.contains(label) && !is_taken(label));
+            && self.pace.interests.labels.iter().any(|label| issue.has_label(label) && !is_taken(label));
         Ok(items.is_empty() || has_new_label || !items.iter().all(|item| is_read(&item.ticket)))
     }
 
@@ -286,29 +279,26 @@ impl Turn<'_> {
         Ok(true)
     }
 
-    /// The wanted labels that the issue has from users with write access, and that have started no run yet.
+    /// The wanted labels that the issue has from users with write access, and that have started no run yet. Each has
+    /// the spelling of its file.
     async fn new_labelings(
         &self,
         issue: &Issue,
         wanted: &BTreeSet<String>,
     ) -> Result<Vec<Labeling>, RepositoryError> {
-        if !issue.labels.iter().any(|label| wanted.contains(label)) {
+        if !wanted.iter().any(|label| issue.has_label(label)) {
             return Ok(Vec::new());
         }
         let head = self.head(&self.repository.settings.issue_reference(issue.number)).await?;
         let handled: Option<u64> = head.and_then(|head| head.base.as_deref()?.parse().ok());
         let all = self.hosts.labelings(&self.polling(), issue.number).await?;
-        let newest: BTreeMap<String, Labeling> =
-            all.into_iter().map(|labeling| (labeling.label.clone(), labeling)).collect();
         let mut found = Vec::new();
-        for (label, labeling) in newest {
+        for label in wanted {
+            let newest = all.iter().rfind(|labeling| issue.is_same_label(&labeling.label, label));
+            let Some(labeling) = newest else { continue };
             let is_new = Some(labeling.id) > handled && labeling.at.0 >= self.oldest_issue_label_ms();
-            if is_new
-                && wanted.contains(&label)
-                && issue.labels.contains(&label)
-                && self.may_label(issue, &labeling.sender).await?
-            {
-                found.push(labeling);
+            if is_new && issue.has_label(label) && self.may_label(issue, &labeling.sender).await? {
+                found.push(Labeling { label: label.clone(), ..labeling.clone() });
             }
         }
         Ok(found)

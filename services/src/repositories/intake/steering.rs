@@ -396,9 +396,8 @@ impl Turn<'_> {
 /// The label of a file, if the issue has it and may start that file.
 fn label_on<'a>(visit: &Visit<'a>, path: &str) -> Option<&'a str> {
     let (issue, file) = (visit.issue?, visit.files.iter().find(|file| *file.path == *path)?);
-    let matches = issue.open
-        && issue.labels.contains(&file.label)
-        && (file.takes_confidential_issues || !issue.confidential);
+    let matches =
+        issue.open && issue.has_label(&file.label) && (file.takes_confidential_issues || !issue.confidential);
     matches.then_some(&file.label)
 }
 
@@ -411,9 +410,7 @@ fn may_lag(item: &WorkItem, issue: Option<&Issue>, now: orc_domain::Timestamp) -
     let new_label = item.ticket.label.as_ref().filter(|label| now.since(label.seen_at) < TRACKER_LAG);
     match issue {
         None => new_label.is_some() || now.since(item.created_at) < TRACKER_LAG,
-        Some(issue) => {
-            issue.open && new_label.is_some_and(|label| issue.labels.iter().all(|name| **name != *label.name))
-        }
+        Some(issue) => issue.open && new_label.is_some_and(|label| !issue.has_label(&label.name)),
     }
 }
 

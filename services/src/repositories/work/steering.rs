@@ -89,8 +89,7 @@ impl<'a> Steering<'a> {
             (ticket.digest, ticket.digest_at) = (digest, changed_at);
         }
         ticket.changed_at = changed_at;
-        if let Some(label) = self.end_label_if(|label| !issue.labels.iter().any(|name| **name == *label.name))
-        {
+        if let Some(label) = self.end_label_if(|label| !issue.has_label(&label.name)) {
             self.stop(format!("its label `{}` was removed", label.name));
         }
         if let Some(run) = self.working_run().filter(|_| is_edited && issue.open) {
@@ -390,6 +389,8 @@ mod tests {
         match event {
             "ann labels" | "plan labels" => issue.labels = vec!["agent".to_owned()],
             "label removed" => issue.labels.clear(),
+            "label respelled" => issue.labels = vec!["Agent".to_owned()],
+            "on GitHub" => issue.ignores_label_case = true,
             "edited" => issue.body.push('x'),
             "closed" => issue.open = false,
             "blocked" => item.ticket.blockers = block(BlockerState::Open),
@@ -464,6 +465,14 @@ mod tests {
             ("ann labels, runs, /orc Use X, answers", "starts+"),
             ("ann labels, runs, answers, /orc Blue", "starts+"),
             ("ann labels, runs, answers", "idle"),
+        ]);
+    }
+
+    #[test]
+    fn the_case_of_a_label_counts_only_where_the_tracker_tells_it_apart() {
+        check(&[
+            ("on GitHub, ann labels, runs, label respelled", "idle"),
+            ("ann labels, runs, label respelled", "cancels, idle"),
         ]);
     }
 

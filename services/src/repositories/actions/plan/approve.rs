@@ -161,7 +161,7 @@ impl Planning<'_> {
             ..old.clone()
         };
         action.report(item.key.clone(), WorkChange::Link(Box::new(link))).await?;
-        if task.change.is_some() && !issue.labels.contains(&self.label) {
+        if task.change.is_some() && !issue.has_label(&self.label) {
             action.check_wanted()?;
             action.hosts.add_label(&action.remote, issue.number, &self.label).await?;
             action.deliver_issue(issue.number).await?;
