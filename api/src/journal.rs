@@ -12,6 +12,8 @@ pub const KEY_BYTES_MAX: usize = 512;
 pub const DIGEST_BYTES_MAX: usize = 64;
 /// The most entries in one write.
 pub const WRITTEN_MAX: usize = 256;
+/// Stands for a secret in the text that a digest covers, and in [`JournalPage::input`].
+pub const HIDDEN_SECRET: &str = "***";
 
 /// Reported by a worker whose code does not fit the journal.
 pub const JOURNAL_DIVERGED: &str = "JOURNAL_DIVERGED";
@@ -183,6 +185,9 @@ pub struct JournalPage {
     /// Whether the run is paused, so that the function should begin no further step. Only `POST` reports it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
+    /// The payload of a live task with `***` for each secret. Only `GET` without `after` has it, if the step has secrets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub input: Option<Raw>,
 }
 
 /// One entry of a journal. Of the entries with one key, the last one counts.

@@ -11,13 +11,14 @@ impl Client {
     /// # Errors
     /// Returns an [`Error`] if a call fails.
     pub async fn journal(&self, task: &str) -> Result<JournalPage, Error> {
-        let (mut entries, mut query) = (Vec::new(), JournalQuery::default());
+        let (mut entries, mut input, mut query) = (Vec::new(), None, JournalQuery::default());
         loop {
             let mut page = self.journal_page(task, &query).await?;
             query.after = page.entries.last().map(|entry| entry.number);
             entries.append(&mut page.entries);
+            input = input.or(page.input.take());
             if query.after.is_none_or(|last| last >= page.length) {
-                page.entries = entries;
+                (page.entries, page.input) = (entries, input);
                 return Ok(page);
             }
         }

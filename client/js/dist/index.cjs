@@ -3238,8 +3238,11 @@ var INITIAL_STATE = Int32Array.from(PRIMES.slice(0, 8), (prime) => fractionOfRoo
 var ROUND_CONSTANTS = Int32Array.from(PRIMES, (prime) => fractionOfRoot(prime, 3n));
 var encoder3 = new TextEncoder();
 var schedule = new Int32Array(64);
-function digestOf(value) {
-  const text = encoder3.encode(sortedJson(value));
+function digestOf(value, secrets = []) {
+  let json = sortedJson(value);
+  for (const secret of secrets.filter(Boolean).sort((a, b) => b.length - a.length))
+    json = json.replaceAll(JSON.stringify(secret).slice(1, -1), "***");
+  const text = encoder3.encode(json);
   const padded = new Uint8Array(Math.ceil((text.length + 9) / 64) * 64);
   padded.set(text);
   padded[text.length] = 128;
@@ -3400,7 +3403,8 @@ async function runStep(branch, { name, work, args }, options) {
   if (typeof work !== "function")
     throw misuse(`the step ${name} needs a function, as in \`flow.step(name, send, [user])\``);
   const policy = policyOf(name, options);
-  const digest = args.length > 0 ? digestOf(throughJson(args, `the list of arguments of ${name}`)) : void 0;
+  const { secrets } = branch.execution.host;
+  const digest = args.length > 0 ? digestOf(throughJson(args, `the list of arguments of ${name}`), secrets) : void 0;
   const call = (
     /** @type {const} */
     {
@@ -3648,8 +3652,9 @@ var Flow = class _Flow {
     const { key } = checked2(name, options);
     const value = throughJson(input, `the input of the call ${name}`, { isStored: true });
     if (kindOf(value) !== "Object") throw misuse(`the input of the call ${name} must be an object`);
+    const digest = digestOf(value, this.#branch.execution.host.secrets);
     const entry = await this.#branch.record(
-      { name, kind: "call", key, digest: digestOf(value) },
+      { name, kind: "call", key, digest },
       (write) => write({ state: "waiting", name, value })
     );
     return entry.value ?? null;
@@ -3666,7 +3671,7 @@ var Flow = class _Flow {
     const { key, timeout, ...content } = asked;
     if (timeout !== void 0) asked.timeout = millisOf(timeout, "the timeout of the question");
     const entry = await this.#branch.record(
-      { name: "ask", kind: "ask", key, digest: digestOf(content) },
+      { name: "ask", kind: "ask", key, digest: digestOf(content, this.#branch.execution.host.secrets) },
       (write) => write({ state: "waiting", question: asked })
     );
     return { timedOut: false, ...entry.value };
@@ -4713,9 +4718,11 @@ async function replay(client, id, body, options) {
     /** @type {{ stepId?: string }} */
     rest
   );
-  const task = { id, name, action, payload, runId: runId ?? void 0, stepId };
+  const route = path`/tasks/${id}/journal`;
+  const { input = payload } = await client.request("GET", route, { signal: options.signal });
+  const task = { id, name, action, payload: input, runId: runId ?? void 0, stepId };
   let readError;
-  const sync = /* @__PURE__ */ __name(({ after: after2 }, signal) => client.request("GET", path`/tasks/${id}/journal`, { query: { after: after2 }, signal }).catch((error) => {
+  const sync = /* @__PURE__ */ __name(({ after: after2 }, signal) => client.request("GET", route, { query: { after: after2 }, signal }).catch((error) => {
     readError = error;
     throw error;
   }), "sync");
@@ -4791,7 +4798,7 @@ async function withFlow(context, body) {
   return never();
 }
 __name(withFlow, "withFlow");
-function hostOf(context, { client, ref }, { task, hasEntries, outlet, restartClock }) {
+function hostOf(context, { client, ref }, { task, hasEntries, secrets, outlet, restartClock }) {
   const headers = { "content-type": "application/json" };
   async function post(route, fields, signal) {
     const body = JSON.stringify({ token: ref.token, ...fields });
@@ -4811,6 +4818,7 @@ function hostOf(context, { client, ref }, { task, hasEntries, outlet, restartClo
     task,
     context,
     hasEntries,
+    secrets,
     sync: /* @__PURE__ */ __name((request, signal) => post(path`/tasks/${ref.taskId}/journal`, request, signal), "sync"),
     spend: /* @__PURE__ */ __name((costUsd, signal) => post(path`/tasks/${ref.taskId}/spending`, { costUsd }, signal), "spend"),
     pause: sleep,
@@ -5916,6 +5924,7 @@ var Attempt = class {
     return {
       task: taskOf(order),
       hasEntries: order.journalLength > 0,
+      secrets: Object.values(order.secrets ?? {}),
       outlet: this.#outlet,
       restartClock: /* @__PURE__ */ __name(() => {
         if (this.#isOver || this.#stopReason) return;

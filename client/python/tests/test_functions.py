@@ -6,6 +6,7 @@ import os
 import sys
 import threading
 import time
+from dataclasses import dataclass
 
 import pytest
 from real_node import PATIENCE, until
@@ -456,3 +457,29 @@ def test_a_function_does_not_restart_with_a_hidden_secret(secured, name):
         orc.request("PUT", "/secrets/POLL_TOKEN", body={"value": "a-long-private-value"})
         with pytest.raises(NotCompletedError, match="its input has a secret"):
             orc.runs.start({"name": name, "secrets": ["POLL_TOKEN"], "steps": steps}).result(PATIENCE)
+
+
+def test_a_secret_as_an_argument_passes_the_check_and_may_be_rotated(secured, name):
+    @dataclass
+    class Given:
+        token: str
+
+    async def send(header):
+        return len(header)
+
+    @function(name, retries=0)
+    async def notify(given: Given, flow):
+        length = await flow.step("send", send, "Bearer " + given.token)
+        await flow.signal("go")
+        return length
+
+    steps = [{"id": "main", "action": name, "with": {"token": "${{ secrets.NOTIFY_TOKEN }}"}}]
+    with OrchestratorSync(**secured.settings) as orc, Worker([notify], **secured.settings):
+        orc.request("PUT", "/secrets/NOTIFY_TOKEN", body={"value": 'first-"välue"'})
+        run = orc.runs.start({"name": name, "secrets": ["NOTIFY_TOKEN"], "steps": steps})
+        await_parking(orc, run, "go#0")
+        assert orc.runs.check_replay([notify]) == []
+        orc.request("PUT", "/secrets/NOTIFY_TOKEN", body={"value": "the-second-value"})
+        run.signal("go")
+        run.result(PATIENCE)
+        assert run.get().steps[0].output == len('Bearer first-"välue"')

@@ -65,12 +65,12 @@ async fn check(function: &Untyped, client: &Client) -> Result<Vec<Divergence>, E
 }
 
 async fn check_task(function: &Untyped, client: &Client, id: &str) -> Result<Option<Divergence>, Error> {
-    let journal = client.journal(id).await?;
+    let mut journal = client.journal(id).await?;
     if journal.entries.is_empty() {
         return Ok(None);
     }
     let task = client.tasks().get(id).await?;
-    let mut order = order(&function.name, task.payload.unwrap_or_default());
+    let mut order = order(&function.name, journal.input.take().or(task.payload).unwrap_or_default());
     (order.task_id, order.run_id, order.step_id) = (task.id.clone(), task.run_id.clone(), task.step_id);
     let replayed = AssertUnwindSafe(replay(&function.body, order, journal, |_, _| {})).catch_unwind();
     let (key, message) = match tokio::time::timeout(REPLAY_TIMEOUT, replayed).await {

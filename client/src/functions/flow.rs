@@ -130,7 +130,7 @@ impl Flow {
             let message = format!("the input of the call {name} must be an object");
             return Err(TaskError::permanent(codes::INVALID_PAYLOAD, message));
         }
-        let digest = digest(&input);
+        let digest = digest(&input, self.ctx().secrets());
         let mut entry = NewEntry::new(self.begin(name, None, &digest)?, EntryKind::Call, EntryState::Waiting);
         (entry.name, entry.digest, entry.value) = (Some(name.to_owned()), digest, Some(input));
         self.wait(entry).await
@@ -141,7 +141,7 @@ impl Flow {
     /// # Errors
     /// Returns an error if the cluster refuses the question, and the errors of [`Flow::sleep`].
     pub async fn ask(&mut self, question: &Question) -> Result<QuestionAnswer, TaskError> {
-        let digest = digest(&sendable("ask", json::raw(question))?);
+        let digest = digest(&sendable("ask", json::raw(question))?, self.ctx().secrets());
         let mut entry = NewEntry::new(self.begin("ask", None, &digest)?, EntryKind::Ask, EntryState::Waiting);
         (entry.digest, entry.question) = (digest, Some(question.clone()));
         let entry = self.wait(entry).await?;

@@ -1,5 +1,7 @@
 //! The keys that identify a call in each execution, and the digests of its arguments.
 
+use std::borrow::Cow;
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::fmt::Write;
 
@@ -9,7 +11,8 @@ use sha2::{Digest, Sha256};
 use super::misused;
 use crate::TaskError;
 use crate::wire::Raw;
-use crate::wire::journal::KEY_BYTES_MAX;
+use crate::wire::journal::{HIDDEN_SECRET, KEY_BYTES_MAX};
+use crate::wire::setup::TaskSecrets;
 
 /// Half of a SHA-256 hash is enough to notice a change, and keeps the entries small.
 const DIGEST_BYTES: usize = 16;
@@ -83,18 +86,23 @@ fn escape(name: &str) -> String {
     escaped
 }
 
-/// Hashes a value, whatever the order of the fields in its objects.
-pub(super) fn digest(value: &Raw) -> String {
-    let text = value.get();
-    let sorted = text.contains('{').then(|| serde_json::from_str::<Value>(text).ok()).flatten();
-    let hash = match sorted {
-        Some(mut value) => {
-            value.sort_all_objects();
-            Sha256::digest(value.to_string())
-        }
-        None => Sha256::digest(text),
-    };
-    hex::encode(&hash[..DIGEST_BYTES])
+/// Hashes a value, whatever the order of the fields in its objects. The secrets are hidden first, so that the journal
+/// confirms no guess of them, and their rotation changes no digest.
+pub(super) fn digest(value: &Raw, secrets: Option<&TaskSecrets>) -> String {
+    let mut text = Cow::Borrowed(value.get());
+    if let Some(mut value) = text.contains('{').then(|| serde_json::from_str::<Value>(&text).ok()).flatten() {
+        value.sort_all_objects();
+        text = value.to_string().into();
+    }
+    let mut quoted = Vec::from_iter(
+        secrets.into_iter().flat_map(TaskSecrets::iter).map(|(_, secret)| Value::from(secret).to_string()),
+    );
+    quoted.sort_by_key(|secret| Reverse(secret.len()));
+    for secret in quoted.iter().map(|secret| &secret[1..secret.len() - 1]).filter(|secret| !secret.is_empty())
+    {
+        text = text.replace(secret, HIDDEN_SECRET).into();
+    }
+    hex::encode(&Sha256::digest(&*text)[..DIGEST_BYTES])
 }
 
 #[cfg(test)]
@@ -113,8 +121,20 @@ mod tests {
 
     #[test]
     fn the_order_of_fields_does_not_change_a_digest() {
-        let of = |text: &str| digest(&serde_json::from_str(text).unwrap());
+        let of = |text: &str| digest(&serde_json::from_str(text).unwrap(), None);
         assert_eq!(of(r#"[{"a":1,"b":{"c":2,"d":3}}]"#), of(r#"[{"b":{"d":3,"c":2},"a":1}]"#));
         assert_ne!(of("[1,2]"), of("[2,1]"));
+    }
+
+    #[test]
+    fn a_digest_does_not_depend_on_a_secret() {
+        let mut secrets = TaskSecrets::default();
+        secrets.insert("A", "pass");
+        secrets.insert("B", "pass\"word");
+        let of = |text: &str, secrets| digest(&serde_json::from_str(text).unwrap(), secrets);
+        assert_eq!(
+            of(r#"["Bearer pass\"word",{"a":"pass"}]"#, Some(&secrets)),
+            of(r#"["Bearer ***",{"a":"***"}]"#, None)
+        );
     }
 }

@@ -129,7 +129,7 @@ impl<'a> Plan<'a> {
 
     async fn run(mut self, flow: &mut Flow) -> Result<JournalEntry, TaskError> {
         let encoded = std::mem::replace(&mut self.arguments, Ok(Raw::default()));
-        let digest = digest(&arguments(self.name, encoded)?);
+        let digest = digest(&arguments(self.name, encoded)?, flow.ctx().secrets());
         let key = flow.begin(self.name, self.key.as_deref(), &digest)?;
         let mut entry = NewEntry::new(key, EntryKind::Step, EntryState::Started);
         entry.digest = digest;

@@ -3,7 +3,7 @@
 use std::{borrow::Cow, sync::Arc, time::Duration};
 
 use orc_api::{
-    codes,
+    Raw, codes,
     journal::{
         self as wire, DIGEST_BYTES_MAX, JournalPage, JournalQuery, KEY_BYTES_MAX, SyncJournal,
         VALUE_BYTES_MAX, WRITTEN_MAX,
@@ -11,9 +11,10 @@ use orc_api::{
 };
 use orc_domain::{
     Command, EntryKey, EntryKind, EntryName, EntryState, Failure, JournalCommand, JournalEntry, Json,
-    NewEntry, Rejection, TaskId, TaskJournal, Token, WriteJournal,
+    NewEntry, Rejection, StepKind, TaskId, TaskJournal, Token, WriteJournal,
 };
 use orc_services::secrets::Redaction;
+use orc_workflow::expression::fill_secrets;
 
 use crate::{
     Gateway,
@@ -88,6 +89,8 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     let journal = journal.unwrap_or_default();
     let mut page = page(&gateway, task, &journal, query.after.unwrap_or(0)).await?;
     page.open = journal.open_waits().map(|wait| wait.number).collect();
+    page.input = query.after.is_none().then(|| input_with_hidden_secrets(&gateway, task)).flatten();
+    masks.hide_in_json(page.input.as_mut());
     masks.hide_in_texts(page.stopping.as_mut());
     for entry in &mut page.entries {
         masks.hide_in_json(entry.value.as_mut());
@@ -96,6 +99,18 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
         );
     }
     Ok(Reply::json(&page))
+}
+
+/// The stored payload has `null` in place of each text with a secret, which a replay could not take as its input.
+fn input_with_hidden_secrets(gateway: &Gateway, task: TaskId) -> Option<Raw> {
+    let (run, place) = task.step()?;
+    let run = gateway.cluster.run(&run)?;
+    let definition = gateway.cluster.definition(&run.definition)?;
+    let StepKind::Task { config, .. } = &definition.block(run.block).get(usize::from(place))?.kind else {
+        return None;
+    };
+    let filled = fill_secrets(config, &gateway.cluster.task(&task)?.payload, |_| Some(wire::HIDDEN_SECRET));
+    filled.expect("every name has a value").map(|input| render::raw(&input))
 }
 
 async fn await_news(gateway: &Gateway, task: TaskId, token: Token, body: &SyncJournal) {

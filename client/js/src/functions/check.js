@@ -60,11 +60,13 @@ export async function checkFunctions(client, functions, { timeout = 60_000, sign
 async function replay(client, id, body, options) {
   const { name, action, payload, runId, ...rest } = await client.tasks.get(id, { signal: options.signal });
   const { stepId } = /** @type {{ stepId?: string }} */ (rest);
-  const task = { id, name, action, payload, runId: runId ?? undefined, stepId };
+  const route = path`/tasks/${id}/journal`;
+  const { input = payload } = await client.request('GET', route, { signal: options.signal });
+  const task = { id, name, action, payload: input, runId: runId ?? undefined, stepId };
   /** @type {unknown} */
   let readError;
   const sync = (/** @type {SyncRequest} */ { after }, /** @type {AbortSignal} */ signal) =>
-    client.request('GET', path`/tasks/${id}/journal`, { query: { after }, signal }).catch((error) => {
+    client.request('GET', route, { query: { after }, signal }).catch((error) => {
       readError = error;
       throw error;
     });

@@ -8,11 +8,16 @@ const encoder = new TextEncoder();
 const schedule = new Int32Array(64);
 
 /**
- * The first 128 bits of the SHA-256 of a value's JSON with sorted keys, in hexadecimal.
+ * The first 128 bits of the SHA-256 of a value's JSON with sorted keys, in hexadecimal. The secrets are hidden first,
+ * so that the journal confirms no guess of them, and their rotation changes no digest.
  * @param {unknown} value A result of `JSON.parse`.
+ * @param {readonly string[]} [secrets]
  */
-export function digestOf(value) {
-  const text = encoder.encode(sortedJson(value));
+export function digestOf(value, secrets = []) {
+  let json = sortedJson(value);
+  for (const secret of secrets.filter(Boolean).sort((a, b) => b.length - a.length))
+    json = json.replaceAll(JSON.stringify(secret).slice(1, -1), '***');
+  const text = encoder.encode(json);
   const padded = new Uint8Array(Math.ceil((text.length + 9) / 64) * 64);
   padded.set(text);
   padded[text.length] = 0x80;

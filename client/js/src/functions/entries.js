@@ -39,7 +39,15 @@
  */
 
 /** @typedef {{ after: number, entries?: NewEntry[], drop?: number[], wait?: number }} SyncRequest */
-/** @typedef {{ entries: JournalEntry[], length: number, open?: number[], stopping?: string, paused?: boolean }} JournalPage */
+/**
+ * @typedef {object} JournalPage
+ * @property {JournalEntry[]} entries
+ * @property {number} length
+ * @property {number[]} [open]
+ * @property {string} [stopping]
+ * @property {boolean} [paused]
+ * @property {unknown} [input] The task's payload with `***` for each secret.
+ */
 
 export const VALUE_BYTES_MAX = 256 * 1024;
 export const KEY_BYTES_MAX = 512;

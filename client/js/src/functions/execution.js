@@ -52,6 +52,7 @@ import { copied, StepError } from './values.js';
  * @property {AssignedTask} task
  * @property {TaskContext} context Its signal interrupts the execution.
  * @property {boolean} hasEntries
+ * @property {string[]} [secrets] The values that the node has filled into the payload.
  * @property {(request: SyncRequest, signal: AbortSignal) => Promise<JournalPage>} sync
  * @property {(costUsd: number, signal: AbortSignal) => Promise<Spending>} spend Reports the total of this attempt.
  * @property {(delay: number, signal: AbortSignal) => Promise<void>} pause Between the attempts of a step.

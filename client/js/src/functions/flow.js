@@ -218,7 +218,8 @@ export class Flow {
     const { key } = checked(name, options);
     const value = throughJson(input, `the input of the call ${name}`, { isStored: true });
     if (kindOf(value) !== 'Object') throw misuse(`the input of the call ${name} must be an object`);
-    const entry = await this.#branch.record({ name, kind: 'call', key, digest: digestOf(value) }, (write) =>
+    const digest = digestOf(value, this.#branch.execution.host.secrets);
+    const entry = await this.#branch.record({ name, kind: 'call', key, digest }, (write) =>
       write({ state: 'waiting', name, value }),
     );
     return entry.value ?? null;
@@ -237,7 +238,7 @@ export class Flow {
     const { key, timeout, ...content } = asked;
     if (timeout !== undefined) asked.timeout = millisOf(timeout, 'the timeout of the question');
     const entry = await this.#branch.record(
-      { name: 'ask', kind: 'ask', key, digest: digestOf(content) },
+      { name: 'ask', kind: 'ask', key, digest: digestOf(content, this.#branch.execution.host.secrets) },
       (write) => write({ state: 'waiting', question: asked }),
     );
     return { timedOut: false, ...entry.value };

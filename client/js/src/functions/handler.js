@@ -19,6 +19,7 @@ import { finalError } from './values.js';
  * @typedef {object} Lease
  * @property {import('../worker/attempt.js').AssignedTask} task
  * @property {boolean} hasEntries
+ * @property {string[]} secrets
  * @property {import('../worker/outlet.js').Outlet} outlet
  * @property {() => void} restartClock
  * @property {(error: unknown, ending?: { wait: string, seen?: number }) => void} fail
@@ -66,7 +67,7 @@ export async function withFlow(context, body) {
  * @param {Lease} lease
  * @returns {Host}
  */
-function hostOf(context, { client, ref }, { task, hasEntries, outlet, restartClock }) {
+function hostOf(context, { client, ref }, { task, hasEntries, secrets, outlet, restartClock }) {
   const headers = { 'content-type': 'application/json' };
   /**
    * Repeats a call for as long as it takes.
@@ -91,6 +92,7 @@ function hostOf(context, { client, ref }, { task, hasEntries, outlet, restartClo
     task,
     context,
     hasEntries,
+    secrets,
     sync: (request, signal) => post(path`/tasks/${ref.taskId}/journal`, request, signal),
     spend: (costUsd, signal) => post(path`/tasks/${ref.taskId}/spending`, { costUsd }, signal),
     pause: sleep,

@@ -30,8 +30,9 @@ export async function runStep(branch, { name, work, args }, options) {
   if (typeof work !== 'function')
     throw misuse(`the step ${name} needs a function, as in \`flow.step(name, send, [user])\``);
   const policy = policyOf(name, options);
+  const { secrets } = branch.execution.host;
   const digest =
-    args.length > 0 ? digestOf(throughJson(args, `the list of arguments of ${name}`)) : undefined;
+    args.length > 0 ? digestOf(throughJson(args, `the list of arguments of ${name}`), secrets) : undefined;
   const call = /** @type {const} */ ({
     name,
     kind: 'step',

@@ -232,6 +232,7 @@ export class Attempt {
     return {
       task: taskOf(order),
       hasEntries: order.journalLength > 0,
+      secrets: Object.values(order.secrets ?? {}),
       outlet: this.#outlet,
       restartClock: () => {
         if (this.#isOver || this.#stopReason) return;

@@ -62,6 +62,10 @@ export type JournalPage = {
     open?: number[];
     stopping?: string;
     paused?: boolean;
+    /**
+     * The task's payload with `***` for each secret.
+     */
+    input?: unknown;
 };
 /** @import { Failure } from '../client/wire.js' */
 /** @import { Question } from '../worker/questions.js' */
@@ -98,7 +102,15 @@ export type JournalPage = {
  * @property {boolean} [earlier] Whether a run that this run retries has written the entry.
  */
 /** @typedef {{ after: number, entries?: NewEntry[], drop?: number[], wait?: number }} SyncRequest */
-/** @typedef {{ entries: JournalEntry[], length: number, open?: number[], stopping?: string, paused?: boolean }} JournalPage */
+/**
+ * @typedef {object} JournalPage
+ * @property {JournalEntry[]} entries
+ * @property {number} length
+ * @property {number[]} [open]
+ * @property {string} [stopping]
+ * @property {boolean} [paused]
+ * @property {unknown} [input] The task's payload with `***` for each secret.
+ */
 export declare const VALUE_BYTES_MAX: number;
 export declare const KEY_BYTES_MAX = 512;
 export declare const WRITTEN_MAX = 256;

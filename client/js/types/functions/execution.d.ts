@@ -14,6 +14,10 @@ export type Host = {
      */
     context: TaskContext;
     hasEntries: boolean;
+    /**
+     * The values that the node has filled into the payload.
+     */
+    secrets?: string[];
     sync: (request: SyncRequest, signal: AbortSignal) => Promise<JournalPage>;
     /**
      * Reports the total of this attempt.

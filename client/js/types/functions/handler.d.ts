@@ -3,6 +3,7 @@ import type { FunctionBody } from './flow.js';
 export type Lease = {
     task: import('../worker/attempt.js').AssignedTask;
     hasEntries: boolean;
+    secrets: string[];
     outlet: import('../worker/outlet.js').Outlet;
     restartClock: () => void;
     fail: (error: unknown, ending?: {

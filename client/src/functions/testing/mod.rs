@@ -349,7 +349,7 @@ impl Run {
 }
 
 fn comparable(result: &Result<Raw, TaskError>) -> Result<String, &TaskError> {
-    result.as_ref().map(super::keys::digest)
+    result.as_ref().map(|value| super::keys::digest(value, None))
 }
 
 /// Connects one attempt to the memory.

@@ -110,7 +110,7 @@ struct World {
 
 impl World {
     fn work(&self, path: &str, fails: bool, has_effects: bool) -> Result<String, TaskError> {
-        let own = digest(&raw(path).unwrap());
+        let own = digest(&raw(path).unwrap(), None);
         let memory = self.memory.lock().clone();
         let is_recorded = memory.lock().entries.iter().any(|entry| {
             entry.digest == own

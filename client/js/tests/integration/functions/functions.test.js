@@ -136,6 +136,25 @@ describe('functions on a node', BOUNDED, () => {
     assert.deepEqual([await outputsOf(runId), charge.mock.callCount()], [{ mailed: 1 }, 1]);
   });
 
+  it('a secret as an argument passes the check, and may be rotated', async (t) => {
+    const notify = defineFunction('notify', async ({ token }, flow) => {
+      const length = await flow.step('send', (header) => header.length, [`Bearer ${token.trim()}`]);
+      await flow.signal('go');
+      return { length };
+    });
+    const rotate = (value) => orc.request('PUT', '/secrets/NOTIFY_TOKEN', { body: { value } });
+    await rotate('first-"välue"');
+    await serve(t, notify);
+    const steps = [{ id: 'main', action: 'notify', with: { token: expression('secrets.NOTIFY_TOKEN') } }];
+    const runId = await orc.runs.start({ name: 'notify', secrets: ['NOTIFY_TOKEN'], steps });
+    await reaches(runId, 'go#0 waiting');
+    assert.deepEqual(await checkFunctions(orc, [notify]), { checked: 1, problems: [] });
+    await rotate('the-second-value');
+    await orc.runs.signal(runId, 'go');
+    await outputsOf(runId);
+    assert.deepEqual((await orc.runs.get(runId)).steps[0].output, { length: 20 });
+  });
+
   it('`orc runs retry` repeats only the failed step', async (t) => {
     const ran = [];
     const work = (name) => {

@@ -38,7 +38,7 @@ async def check_replay(connection: Connection, functions: Iterable[Task[..., Any
 
 async def _check_task(connection: Connection, function: Task[..., Any], id: str) -> list[Divergence]:
     try:
-        task, entries = await connection.get(path("/tasks/{}", id)), await _read_journal(connection, id)
+        task, entries = await _read_task(connection, id)
     except OrcError as error:
         # The task has ended and was deleted since it was listed.
         if error.status == 404 and error.code == "NOT_FOUND":
@@ -58,13 +58,16 @@ async def _check_task(connection: Connection, function: Task[..., Any], id: str)
     return [Divergence.parse({**named, "reason": f"the code raises {type(raised).__name__}: {raised}"})]
 
 
-async def _read_journal(connection: Connection, id: str) -> list[Entry]:
+async def _read_task(connection: Connection, id: str) -> tuple[Mapping[str, Any], list[Entry]]:
+    """Returns the task, with `***` for each secret in its payload, and its journal."""
+    task = await connection.get(path("/tasks/{}", id))
     entries: list[Entry] = []
     while True:
         page = await connection.get(path("/tasks/{}/journal", id), after=entries[-1]["number"] if entries else None)
+        task["payload"] = page.get("input", task.get("payload"))
         entries += page["entries"]
         if not page["entries"] or entries[-1]["number"] >= page["length"]:
-            return entries
+            return task, entries
 
 
 async def _replay(

@@ -381,8 +381,9 @@ class Branch:
 
     async def digest(self, key: str, value: Any) -> str:
         """Hashes the arguments of a call."""
+        host = self.execution.host
         try:
-            return digest(value, self.execution.host.encoder)
+            return digest(value, host.encoder, host.context._secrets.values())
         except UsageError as error:
             detail = f"the arguments of {key}: {error.detail}. Bind other objects with `functools.partial`"
             await self.refuse(detail, "INVALID_PAYLOAD")

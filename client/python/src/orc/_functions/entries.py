@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from .._errors import UsageError
@@ -73,13 +73,18 @@ def encode_entry(fields: Mapping[str, Any]) -> bytes:
     return json_bytes(plain | failure("RESULT_TOO_LARGE", f"{size}: pass the reference of `flow.context.store`"))
 
 
-def digest(value: Any, encoder: Encoder) -> str:
-    """Hashes a value. The order of keys and of sets does not count. Raises `UsageError` unless the value is JSON."""
+def digest(value: Any, encoder: Encoder, secrets: Iterable[str] = ()) -> str:
+    """Hashes a value. The order of keys and of sets does not count. Raises `UsageError` unless the value is JSON.
+
+    The secrets are hidden first, so that the journal confirms no guess of them, and their rotation changes no digest.
+    """
     try:
         text = json_bytes(value, _CANONICAL.encode)
     except UsageError:
         # Only the user's encoder may know a type, and keys of several types have no order until they are text.
         text = json_bytes(json.loads(json_bytes(value, encoder)), _CANONICAL.encode)
+    for secret in sorted(filter(None, secrets), key=len, reverse=True):
+        text = text.replace(json_bytes(secret, _CANONICAL.encode)[1:-1], b"***")
     return hashlib.sha256(text).hexdigest()[:DIGEST_LENGTH]
 
 

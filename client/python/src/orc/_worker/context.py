@@ -61,6 +61,7 @@ class Context:
         self._nodes = nodes
         self._encoder: Encoder = encode_json
         self._journal_length: int = order.get("journalLength", 0)
+        self._secrets: Mapping[str, str] = order.get("secrets", {})
         self._time_limit: float | None = None
         self._deadline: float | None = None
         self._stopped = threading.Event()
