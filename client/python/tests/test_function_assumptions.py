@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import gc
 import itertools
+import sys
 import weakref
 from dataclasses import dataclass
 from typing import Union
@@ -388,3 +389,22 @@ def test_a_pause_in_one_branch_does_not_interrupt_the_effects_of_another(other, 
 
     run = start(lambda flow: flow.all("both", pay, lambda inner: inner.step("other", other)), quick=True)
     assert (run.status, "both#0/0/pay#0 completed" in trail(run)) == (status, True)
+
+
+# Only the engine cancels a step.
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="older versions cannot tell which task was cancelled")
+def test_a_step_that_awaits_a_cancelled_task_fails_like_any_other():
+    async def abandon():
+        inner = asyncio.ensure_future(asyncio.sleep(60))
+        inner.cancel()
+        await inner
+
+    async def body(flow):
+        try:
+            await flow.step("abandon", abandon)
+        except StepError as error:
+            return error.message
+
+    assert "awaited a task or future that was cancelled" in start(body).result()

@@ -116,12 +116,22 @@ def _is_instance_of_own_class(value: Any) -> bool:
 
 
 async def _call(branch: Branch, key: str, step: Step) -> Any:
-    token = running_step.set((branch.execution, key))
+    token, cancel_count = running_step.set((branch.execution, key)), _cancel_count()
     try:
         value = step.function(*step.arguments) if is_async(step.function) else await _in_thread(branch, step)
         return await value if inspect.isawaitable(value) else value
+    except asyncio.CancelledError as error:
+        if cancel_count is None or cancel_count != _cancel_count() or branch.is_stopped:
+            raise
+        raise RuntimeError("the step has awaited a task or future that was cancelled") from error
     finally:
         running_step.reset(token)
+
+
+def _cancel_count() -> int | None:
+    """How often the running task itself was asked to cancel. Python tells that from version 3.11."""
+    task = asyncio.current_task()
+    return task.cancelling() if task and hasattr(task, "cancelling") else None
 
 
 async def _in_thread(branch: Branch, step: Step) -> Any:
