@@ -1,6 +1,6 @@
 //! Decisions about components: registration, sessions, draining and removal.
 
-use alloc::{boxed::Box, vec, vec::Vec};
+use alloc::{boxed::Box, format, vec, vec::Vec};
 use core::time::Duration;
 
 use crate::{
@@ -214,7 +214,20 @@ pub(super) fn due(state: &State, id: &ComponentId) -> Vec<Event> {
         .concat()
 }
 
+/// A removal declares that the component's attempts have ended. The script of a connected worker would go on beside the
+/// cleanup of its run, and beside the next holder of its group.
 pub(super) fn deregister(state: &State, id: &ComponentId) -> Decided {
-    known(state, id)?;
+    let is_connected = known(state, id)?.live_session().is_some();
+    if is_connected
+        && state.has(RuleChange::AbsentWorkersAreAwaited)
+        && let Some(task) =
+            state.own_attempts(id).find(|task| task.absence.is_none() && state.is_exclusive(task))
+        && let Some((run, _)) = task.id.step()
+    {
+        return Err(Rejection::Invalid(format!(
+            "{id} is connected, and executes a step with effects of {run}: let it finish with `orc component drain \
+             {id}`, or stop it with `orc runs cancel {run}`"
+        )));
+    }
     Ok(vec![Event::ComponentDeregistered(id.clone())])
 }

@@ -102,6 +102,16 @@ fn blocked(on_conflict: OnConflict, allows_repeat: bool) -> (Cluster, Token) {
 }
 
 #[test]
+fn a_worker_is_not_removed_while_it_is_connected_and_deploys() {
+    let (mut cluster, token) = started(work(true), Some(OnConflict::Queue));
+    leave(&mut cluster, ANN);
+    assert_eq!(cluster.token(step_task(1, 0)), token);
+    cut_off(&mut cluster, ANN);
+    leave(&mut cluster, ANN);
+    assert_eq!(cluster.run(1).status, RunStatus::Failed);
+}
+
+#[test]
 fn work_with_effects_holds_its_group_until_its_worker_reports() {
     for on_conflict in [OnConflict::Queue, OnConflict::CancelRunning] {
         for allows_repeat in [false, true] {

@@ -80,6 +80,7 @@ fn completed_effects_are_not_repeated_and_interrupted_ones_only_if_the_file_allo
             (build.options.has_effects, test.options.has_effects, test.options.allows_repeat) =
                 (true, true, allows_repeat);
         });
+        super::absence::lose_session(&mut cluster, ANN);
         leave(&mut cluster, ANN);
         assert_eq!(finish(&mut cluster, 1), executed);
         assert_eq!(code(&cluster, 1), error);

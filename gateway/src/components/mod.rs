@@ -20,8 +20,8 @@ pub mod view;
 
 use std::sync::Arc;
 
-use orc_api::{ComponentView, ComponentsQuery, DrainComponent, Page, RegisterComponent as Body, codes};
-use orc_domain::{ActionName, Command, Component, ComponentId, Labels, RegisterComponent, State, Text};
+use orc_api::{ComponentView, ComponentsQuery, DrainComponent, Page, RegisterComponent as Body};
+use orc_domain::{ActionName, Command, Component, ComponentId, Labels, RegisterComponent, Text};
 use orc_internal::json_text::{RESERVED_KEY, reserved_key_message};
 
 use crate::{
@@ -136,7 +136,6 @@ pub async fn drain(gateway: Arc<Gateway>, call: Call) -> Answered {
 pub async fn deregister(gateway: Arc<Gateway>, call: Call) -> Answered {
     let component = call.component_id()?;
     gateway.check_removal(&call.caller, &component).await?;
-    gateway.check_no_effects_run(&component).await?;
     let accepted = gateway.command(&call, Command::DeregisterComponent { component }).await?;
     Ok(Reply::nothing().rev(accepted.rev).replayed(accepted.replayed))
 }
@@ -146,24 +145,6 @@ fn unknown(id: &ComponentId) -> Refusal {
 }
 
 impl Gateway {
-    /// A removal declares that the component's attempts have ended. The script of a connected worker would go on beside
-    /// the cleanup of its run, and beside the next holder of its group.
-    async fn check_no_effects_run(&self, id: &ComponentId) -> Result<(), Refusal> {
-        let worker = id.clone();
-        let running = self.cluster.inspect(move |state: &State| {
-            state.components.get(&worker)?.live_session()?;
-            let task = state
-                .own_attempts(&worker)
-                .find(|task| task.absence.is_none() && state.is_exclusive(task))?;
-            task.id.step().map(|(run, _)| run)
-        });
-        let Some(run) = running.await? else { return Ok(()) };
-        let detail = format!("{id} is connected, and executes a step with effects of {run}");
-        let hint =
-            format!("let it finish with `orc component drain {id}`, or stop it with `orc runs cancel {run}`");
-        Err(Refusal::new(codes::VALIDATION_FAILED, detail).hint(hint))
-    }
-
     async fn component_after(&self, id: &ComponentId, accepted: Accepted) -> Answered {
         self.cluster.wait_applied(accepted.rev).await?;
         let row = self.cluster.component(id).ok_or_else(|| unknown(id))?;
