@@ -146,34 +146,40 @@ fn give_back(state: &mut State, id: RunId, is_chosen: impl Fn(&(StepIx, u32)) ->
 
 /// Lets the signals wait again that a function has taken with the ended waits of these numbers.
 pub(super) fn give_back_of_waits(state: &mut State, task: TaskId, numbers: &[u32]) {
-    let Some((run, place)) = task.step().and_then(|(run, place)| Some((state.runs.share(&run)?, place)))
-    else {
+    let Some((run, place)) = task.step().and_then(|(run, place)| Some((state.runs.get(&run)?, place))) else {
         return;
     };
-    let number_in = |path: &[(StepIx, u32)]| match path {
-        [own, (_, number)] if *own == (place, TaskJournal::OWN_WAITS) => Some(*number),
+    let (owners, (_, mut prefix)) = (mailbox_owners(state, run), path_of(state, run));
+    prefix.push((place, TaskJournal::OWN_WAITS));
+    let number_of = |path: &StepPath| match path.strip_prefix(&prefix[..])? {
+        [(_, number)] => Some(*number),
         _ => None,
     };
-    let (_, prefix) = path_of(state, &run);
-    let own_number = |path: &StepPath| number_in(path.strip_prefix(&prefix[..])?);
-    let mailboxes =
-        || state.runs_within_workflow(&run).filter_map(|run| Some((run.id, run.mailbox.as_deref()?)));
-    let latest_forgotten = mailboxes()
-        .flat_map(|(id, all)| all.forgotten.iter().filter_map(move |path| Some((own_number(path)?, id))))
-        .max();
-    // Only the latest forgotten wait is listed, so each earlier one without a signal may have had one.
-    let with_gap = latest_forgotten.filter(|(latest, _)| {
-        let taken =
-            mailboxes().flat_map(|(_, all)| &all.signals).filter_map(|signal| signal.taken_by.as_ref());
-        let kept = BTreeSet::from_iter(taken.filter_map(own_number));
-        numbers.iter().any(|number| number <= latest && !kept.contains(number))
-    });
-    if let Some((_, owner)) = with_gap {
+    if let Some(owner) = owner_with_gap(state, &owners, numbers, number_of) {
         state.change_run(owner, |owner| owner.mailbox_mut().has_gap = true);
     }
-    give_back_by_path(state, run.id, |path| {
-        number_in(path).is_some_and(|number| numbers.binary_search(&number).is_ok())
-    });
+    let is_chosen =
+        |path: &StepPath| number_of(path).is_some_and(|number| numbers.binary_search(&number).is_ok());
+    for owner in owners {
+        state.change_run(owner, |owner| owner.mailbox_mut().give_back(is_chosen));
+    }
+}
+
+/// The run that has forgotten the signal of one of these waits. A mailbox lists only the latest forgotten wait of a
+/// function, so an earlier wait whose signal is not kept has been forgotten too.
+fn owner_with_gap(
+    state: &State,
+    owners: &[RunId],
+    numbers: &[u32],
+    number_of: impl Fn(&StepPath) -> Option<u32> + Copy,
+) -> Option<RunId> {
+    let mailboxes = || owners.iter().filter_map(|id| Some((*id, state.runs.get(id)?.mailbox.as_deref()?)));
+    let (latest, owner) = mailboxes()
+        .flat_map(|(id, all)| all.forgotten.iter().filter_map(move |path| Some((number_of(path)?, id))))
+        .max()?;
+    let taken = mailboxes().flat_map(|(_, all)| &all.signals).filter_map(|signal| signal.taken_by.as_ref());
+    let kept = BTreeSet::from_iter(taken.filter_map(number_of));
+    numbers.iter().any(|number| *number <= latest && !kept.contains(number)).then_some(owner)
 }
 
 /// `is_chosen` gets the path from the run to the step that has taken a signal.
@@ -184,15 +190,9 @@ fn give_back_by_path(state: &mut State, id: RunId, is_chosen: impl Fn(&[(StepIx,
         return;
     }
     let (_, prefix) = path_of(state, run);
+    let is_inside = |path: &StepPath| path.strip_prefix(&prefix[..]).is_some_and(&is_chosen);
     for owner in owners {
-        state.change_run(owner, |owner| {
-            let is_inside = |path: &StepPath| path.strip_prefix(&prefix[..]).is_some_and(&is_chosen);
-            let mailbox = owner.mailbox_mut();
-            mailbox.has_gap |= mailbox.forgotten.iter().any(is_inside);
-            for signal in mailbox.signals.iter_mut().filter(|signal| signal.held_for.is_empty()) {
-                signal.taken_by.take_if(|path| is_inside(path));
-            }
-        });
+        state.change_run(owner, |owner| owner.mailbox_mut().give_back(is_inside));
     }
 }
 
@@ -213,12 +213,7 @@ fn hold_for_next_try(state: &mut State, id: RunId) {
     let Some((mut own, (parent, place))) = found else { return };
     own.signals.iter_mut().for_each(|signal| signal.held_for.insert(0, place));
     let definition = definition_of(state, parent);
-    state.change_run(parent, |parent| {
-        let mailbox = parent.mailbox_mut();
-        mailbox.signals.append(&mut own.signals);
-        mailbox.forgotten.append(&mut own.forgotten);
-        mailbox.trim(definition.as_deref());
-    });
+    state.change_run(parent, |parent| parent.mailbox_mut().take_over(*own, definition.as_deref()));
 }
 
 fn take_over_from_earlier_try(state: &mut State, run: &Run) {

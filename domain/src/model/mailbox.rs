@@ -66,6 +66,23 @@ impl Mailbox {
         self.signals.iter().map(|signal| signal.name.len() + signal.data.as_str().len()).sum()
     }
 
+    /// Lets the signals wait again that were taken at the chosen paths.
+    pub(crate) fn give_back(&mut self, is_chosen: impl Fn(&StepPath) -> bool) {
+        self.has_gap |= self.forgotten.iter().any(&is_chosen);
+        for signal in self.signals.iter_mut().filter(|signal| signal.held_for.is_empty()) {
+            signal.taken_by.take_if(|path| is_chosen(path));
+        }
+    }
+
+    /// Keeps the signals of a child run for its next try.
+    pub(crate) fn take_over(&mut self, child: Mailbox, definition: Option<&Definition>) {
+        self.signals.extend(child.signals);
+        for path in &child.forgotten {
+            note_forgotten(&mut self.forgotten, path, definition);
+        }
+        self.trim(definition);
+    }
+
     /// Forgets the oldest signals that are kept only for a retry, until the others are within the limits.
     pub(crate) fn trim(&mut self, definition: Option<&Definition>) {
         let kept = || self.signals.iter().filter(|signal| !signal.is_waiting());
