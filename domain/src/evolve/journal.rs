@@ -18,7 +18,12 @@ pub(super) fn changed(state: &mut State, event: &JournalEvent) {
     match change {
         JournalChange::Written(entries) => written(state, id, entries),
         JournalChange::WaitEnded { number, end } => {
-            change_journal(state, id, |journal| journal.waits.retain(|wait| wait.number != *number));
+            let has_signal =
+                matches!(end, Some((name, EntryState::Completed(_))) if name.kind == EntryKind::Signal);
+            change_journal(state, id, |journal| {
+                journal.waits.retain(|wait| wait.number != *number);
+                journal.ended_without_signal.extend((!has_signal).then_some(*number));
+            });
             if let Some((name, end)) = end {
                 let entry =
                     JournalEntry { name: name.clone(), state: end.clone(), at: state.meta.now, until: None };
@@ -27,13 +32,17 @@ pub(super) fn changed(state: &mut State, event: &JournalEvent) {
             }
         }
         JournalChange::Dropped(numbers) => {
-            let waits = state.journal_of(id).map_or(&[][..], |journal| &journal.waits);
-            let is_open = |number: &u32| waits.binary_search_by_key(number, |wait| wait.number).is_ok();
-            let ended = Vec::from_iter(numbers.iter().copied().filter(|number| !is_open(number)));
+            let has_signal = |number: &u32| {
+                state.journal_of(id).is_none_or(|journal| {
+                    journal.waits.binary_search_by_key(number, |wait| wait.number).is_err()
+                        && !journal.ended_without_signal.contains(number)
+                })
+            };
+            let with_signal = Vec::from_iter(numbers.iter().copied().filter(has_signal));
             change_journal(state, id, |journal| {
                 drop_waits(journal, |wait| numbers.binary_search(&wait.number).is_ok())
             });
-            super::mailbox::give_back_of_waits(state, id, &ended);
+            super::mailbox::give_back_of_waits(state, id, &with_signal);
         }
         JournalChange::Parked { seen } => {
             change_journal(state, id, |journal| (journal.is_parked, journal.divergence) = (true, None));
@@ -66,7 +75,10 @@ fn written(state: &mut State, id: TaskId, entries: &[JournalEntry]) {
         discard(state, id);
     }
     append(state, id, entries);
-    change_journal(state, id, |journal| (journal.written, journal.divergence) = (journal.length, None));
+    change_journal(state, id, |journal| {
+        (journal.written, journal.divergence) = (journal.length, None);
+        journal.ended_without_signal.clear();
+    });
     state.change_task(&id, |task| {
         (task.lost, task.interruptions) = (0, None);
         match (&mut task.time_left, &mut task.assignment) {

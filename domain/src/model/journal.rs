@@ -36,11 +36,15 @@ pub struct TaskJournal {
     pub stopping: Option<Box<Stopping>>,
     /// Why the last worker could not replay the journal.
     pub divergence: Option<Failure>,
+    /// The waits that have ended without a signal since the last write. The next write may drop them as if they were
+    /// open, and the mailbox would take them for waits whose signals it has forgotten.
+    pub ended_without_signal: Vec<u32>,
 }
 
 layout! {
     TaskJournal;
     fixed: spans length discarded bytes written seen_min waits calls [is_parked] has_effects stopping divergence;
+    4 since V7: ended_without_signal;
 }
 
 /// Consecutive entries that one task has written.
@@ -258,6 +262,7 @@ impl TaskJournal {
             is_parked: false,
             stopping: None,
             divergence: None,
+            ended_without_signal: Vec::new(),
             ..self.clone()
         }
     }

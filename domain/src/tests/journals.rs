@@ -240,6 +240,24 @@ fn a_wait_fails_if_the_signal_of_a_loser_is_forgotten() {
 }
 
 #[test]
+fn a_wait_that_ends_during_the_write_of_a_race_is_no_forgotten_signal() {
+    for loser in [sleep(MINUTE), signal("late", Some(MINUTE))] {
+        let mut cluster = started(None);
+        cluster.write(1, vec![loser], &[]);
+        cluster.pass(MINUTE - Duration::from_secs(1));
+        for _ in 0..10 {
+            cluster.write(1, vec![signal("large", None)], &[]);
+            cluster.signal("large", &"1".repeat(60_000));
+        }
+        let race = writing(&cluster.state, step_task(1, 0), vec![done("1"), signal("next", None)], &[1]);
+        cluster.pass(Duration::from_secs(1));
+        assert_eq!(cluster.journal(1).length, race.after + 1, "the loser has ended");
+        cluster.ok(command(race));
+        assert_eq!(cluster.run(1).status, RunStatus::Running);
+    }
+}
+
+#[test]
 fn any_answer_wakes_a_function_and_leaves_its_other_questions_open() {
     let mut cluster = started(None);
     cluster.write(1, vec![ask(DAY), ask(2 * DAY), sleep(3 * DAY)], &[]);
