@@ -155,7 +155,7 @@ impl Redaction<'_> {
 
     /// Whether a result would not keep this text as it is.
     pub fn has_secret(&self, text: &str) -> bool {
-        self.json(&serde_json::Value::from(text).to_string()).is_some()
+        self.changes_result(&serde_json::Value::from(text).to_string())
     }
 
     pub fn changes_result(&self, json: &str) -> bool {
