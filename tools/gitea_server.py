@@ -86,20 +86,20 @@ class Installation:
     """Prepares an empty folder for a server. Run each command of `setup` with `variables`, and then start `serve`."""
 
     def __init__(self, program: Path, gitea: Gitea, folder: Path) -> None:
-        # Gitea refuses to run as root.
-        is_root = os.geteuid() == 0
-        account = pwd.getpwnam("nobody") if is_root else pwd.getpwuid(os.geteuid())
-        settings = folder / "app.ini"
-        place = {"user": account.pw_name, "folder": folder, "address": gitea.address, "port": gitea.port}
-        settings.write_text(SETTINGS.format_map(place))
+        account, settings = pwd.getpwuid(os.geteuid()), folder / "app.ini"
+        settings.touch()
         command = [str(program), "--config", str(settings)]
-        if is_root:
+        if account.pw_uid == 0:
+            # Gitea refuses to run as root.
+            account = pwd.getpwnam("nobody")
             # The other account may be unable to enter the folder of the program, such as root's cache.
             command[0] = shutil.copy(program, str(folder / "gitea"))
             for path in (folder, *folder.iterdir()):
                 os.chown(path, account.pw_uid, account.pw_gid)
             switch = [f"--reuid={account.pw_uid}", f"--regid={account.pw_gid}", "--clear-groups", "--pdeathsig=keep"]
             command = ["setpriv", *switch, *command]
+        place = {"user": account.pw_name, "folder": folder, "address": gitea.address, "port": gitea.port}
+        settings.write_text(SETTINGS.format_map(place))
         command = ["env", f"--chdir={folder}", *command]
         admin = ["--admin", "--username=dev", f"--password={gitea.password}", "--email=dev@example.test"]
         self.variables = {"HOME": str(folder), "TMPDIR": str(folder), "USER": account.pw_name}
