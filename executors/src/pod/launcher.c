@@ -36,6 +36,7 @@ enum { PROCESSES_MAX = 1 << 16, KILL_ROUNDS_MAX = 1000, EXIT_FOR_RESTART = 75 };
 static const uint64_t ALL_SIGNALS = -1, NO_SIGNALS = 0;
 static const uint32_t LAST_FRAME = 1u << 31;
 
+static struct sockaddr_un worker_address = {.sun_family = AF_UNIX};
 static long program;
 static int status = -1;
 static bool is_terminated;
@@ -192,18 +193,24 @@ static void greet(long worker, const struct timespec *started_at, char **env) {
     for (; *env; env++) write_all(worker, *env, length_of(*env) + 1);
 }
 
-static long connect_to_worker(const char *path) {
-    static struct sockaddr_un address = {.sun_family = AF_UNIX};
-    for (unsigned at = 0; path[at] && at < sizeof address.sun_path - 1; at++) address.sun_path[at] = path[at];
-    return connect_to(&address, sizeof address);
+static void set_worker_address(const char *path) {
+    for (unsigned at = 0; path[at] && at < sizeof worker_address.sun_path - 1; at++)
+        worker_address.sun_path[at] = path[at];
 }
 
-static void serve(const char *path, char **env) {
+static long connect_to_worker(void) {
+    return connect_to(&worker_address, sizeof worker_address);
+}
+
+static void serve(char **argv, char **env) {
+    // A script's `pkill -9 -f serve` or `pkill -9 -f worker` would otherwise kill its own session.
+    for (; *argv; argv++)
+        for (char *at = *argv; *at; at++) *at = 0;
     struct timespec started_at;
     CALL(clock_gettime, CLOCK_MONOTONIC, &started_at, 0, 0);
     for (;;) {
         reap();
-        long worker = connect_to_worker(path);
+        long worker = connect_to_worker();
         if (worker < 0) {
             if (is_terminated || worker == -ECONNREFUSED) return;
             pause_for(25);
@@ -265,9 +272,10 @@ int main(int argc, char **argv) {
     if (argc < 3) return CALL(exit, 2, 0, 0, 0);
     CALL(rt_sigprocmask, SIG_BLOCK, &ALL_SIGNALS, 0, sizeof ALL_SIGNALS);
     sources[2].fd = checked(CALL(signalfd4, -1, &ALL_SIGNALS, sizeof ALL_SIGNALS, SFD_CLOEXEC | SFD_NONBLOCK));
-    if (argv[1][0] == 's') serve(argv[2], argv + argc + 1);
+    set_worker_address(argv[2]);
+    if (argv[1][0] == 's') serve(argv + 1, argv + argc + 1);
     if (argv[1][0] == 'm') mark(argv + 2, argv + argc + 1);
     char unsent;
-    if (argv[1][0] == 'w') read_all(connect_to_worker(argv[2]), &unsent, 1);
+    if (argv[1][0] == 'w') read_all(connect_to_worker(), &unsent, 1);
     return CALL(exit, 0, 0, 0, 0);
 }

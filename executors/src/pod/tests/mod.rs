@@ -103,6 +103,18 @@ async fn the_processes_of_a_step_end_with_it_and_spare_a_parallel_step() {
 }
 
 #[tokio::test]
+async fn a_script_that_kills_its_servers_and_workers_by_name_keeps_its_result() {
+    if !can_start_containers() {
+        return;
+    }
+    let kubelet = Kubelet::new(Value::Null).await;
+    let _container = kubelet.start();
+    let script = "ps -o pid,args > all
+                  while read -r id args; do case $args in *serve* | *worker*) kill -9 $id;; esac; done < all";
+    kubelet.run(json!({ "run": script })).await.unwrap();
+}
+
+#[tokio::test]
 async fn a_cancel_reaches_each_process_once_and_waits_for_its_cleanup() {
     if !can_start_containers() {
         return;
