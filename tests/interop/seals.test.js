@@ -218,16 +218,24 @@ describe("a sealed job", { concurrency: 3 }, () => {
     assert.equal(...team.lines("times"));
   });
 
-  test("says so if its temporary files have moved, or if it has lost a setuid bit or a pipe", async (t) => {
+  test("says so if its temporary files have moved", async (t) => {
     const team = await startTeam(t);
-    const steps = [{ run: "mktemp; touch helper; chmod u+s helper; mkfifo queue" }, ASK, { run: "true" }];
-    const runId = await moved(team, steps, { second: { env: { TMPDIR: temporaryFolder() } } });
+    const runId = await moved(team, [{ run: "mktemp" }, ASK, { run: "true" }], { second: { env: { TMPDIR: temporaryFolder() } } });
 
     await team.assertEnds(runId, "completed");
-    const log = await team.orc("runs", "logs", runId);
-    assert.match(log, /Warning: the job's temporary folder has moved from \S+ to \S+.*TMPDIR/);
-    assert.match(log, /Warning: a seal holds no owners and no setuid.* changed for helper\./);
-    assert.match(log, /Warning: a seal holds no named pipes or devices, so the job lacks queue\./);
+    assert.match(await team.orc("runs", "logs", runId), /Warning: the job's temporary folder has moved from \S+ to \S+.*TMPDIR/);
+  });
+
+  test("keeps special bits and pipes, also among the files of a cache", async (t) => {
+    const team = await startTeam(t);
+    const install = "mkdir deps; touch deps/helper; chmod u+s deps/helper; chmod g+s deps; mkfifo deps/queue $TMPDIR/queue; sleep 0.1";
+    const steps = [
+      { cache: { key: "deps", paths: ["deps"] }, run: install },
+      ASK,
+      { run: "test -u deps/helper -a -g deps -a -p deps/queue -a -p $TMPDIR/queue" },
+    ];
+
+    await team.assertEnds(await moved(team, steps), "completed");
   });
 
   test("prefers a worker that has its path", async (t) => {

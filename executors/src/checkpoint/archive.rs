@@ -102,12 +102,18 @@ pub(super) fn record(stamp: u64, path: &Path) -> Vec<u8> {
     [format!("{stamp:016x}").as_bytes(), path.as_os_str().as_bytes()].concat()
 }
 
+pub(super) fn as_path(bytes: &[u8]) -> &Path {
+    Path::new(OsStr::from_bytes(bytes))
+}
+
 /// Replaces the content of the folder. `fill` puts the files that neither part has into the empty folder.
+/// `finish` runs when all files are there. If it fails, the folder does not count as complete.
 pub(super) fn unpack<R: Read>(
     folder: &StoredFolder,
     mut base: R,
     mut changes: Option<R>,
     fill: impl FnOnce() -> io::Result<()>,
+    finish: impl FnOnce() -> io::Result<()>,
 ) -> io::Result<()> {
     let first = Head::read(&mut base)?;
     let head = changes.as_mut().map_or(Ok(first), Head::read)?;
@@ -121,6 +127,7 @@ pub(super) fn unpack<R: Read>(
     if let Some(changes) = changes {
         unpack_exactly(changes, open_root(folder)?, &|_| false)?;
     }
+    finish()?;
     for (name, section) in CARRIED.into_iter().zip(&head.carried) {
         let Some(content) = section.get(1..) else { continue };
         let content = match name {

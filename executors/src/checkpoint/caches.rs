@@ -4,7 +4,6 @@
 //! that archive with their stamps. A seal names the archive, and those of its entries that have changed or are gone.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
-use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::{self, BufReader, Read, Write};
@@ -17,8 +16,8 @@ use orc_client::{TaskCtx, TaskError};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::archive::{STAMP_DIGITS, read_section, record, write_section, write_whole};
-use super::{Area, StoredFolder};
+use super::archive::{STAMP_DIGITS, as_path, read_section, record, write_section, write_whole};
+use super::{Area, StoredFolder, git_index};
 use crate::checkout::git::entries;
 use crate::files::{FileTimes, Listed, Listing, Restoring, Selection, open_below, unpack_cache_without};
 use crate::setup::{files_failed, transfer_failed};
@@ -121,7 +120,7 @@ impl CachedFiles {
 
     /// Whether a cache supplies this entry of an area.
     pub(super) fn take(&mut self, area: Area, path: &Path, entry: &Listed) -> bool {
-        if self.unseen.is_empty() {
+        if self.unseen.is_empty() || git_index::is_index_of_repository(path) {
             return false;
         }
         let key = (area, path.to_owned());
@@ -188,8 +187,4 @@ pub(super) async fn forget_missing(ctx: &TaskCtx, private: &Path) -> Result<(), 
 fn stamp(entry: &Listed) -> u64 {
     let state = (entry.inode, entry.changed_at, entry.modified_at, entry.bytes);
     BuildHasherDefault::<DefaultHasher>::default().hash_one(state).max(1)
-}
-
-fn as_path(bytes: &[u8]) -> &Path {
-    Path::new(OsStr::from_bytes(bytes))
 }

@@ -4,7 +4,6 @@
 //! So are submodules, because another worker may lack the credentials for them.
 
 use std::collections::{BTreeSet, HashSet};
-use std::ffi::OsStr;
 use std::fs::File;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::{self, BufRead, BufReader, BufWriter, ErrorKind, Seek, Write};
@@ -19,12 +18,12 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 use tempfile::{NamedTempFile, TempDir};
 
-use super::archive::{STAMP_DIGITS, open_root, read_section, record, write_section};
+use super::archive::{STAMP_DIGITS, as_path, open_root, read_section, record, write_section};
 use super::caches::CachedFiles;
 use super::{Area, StoredFolder};
 use crate::checkout::Checkout;
 use crate::checkout::{commit::resolve, git::entries};
-use crate::files::{Listed, Listing, folder_and_name, invalid, open_below, until_dropped};
+use crate::files::{Found, Listed, Listing, folder_and_name, invalid, open_below, until_dropped};
 use crate::workspaces::copies::Copies;
 
 /// The private file with the [`Origin`] of a folder and the time of its stamps, followed by their records.
@@ -180,6 +179,7 @@ impl Omitted {
     pub(super) fn list(
         folder: &StoredFolder,
         cached: &mut CachedFiles,
+        observe: &mut dyn FnMut(&Found<'_>) -> io::Result<()>,
         is_cancelled: &dyn Fn() -> bool,
     ) -> io::Result<(Listing, Option<Self>)> {
         let content = std::fs::read(folder.private.join(STAMPS)).unwrap_or_default();
@@ -187,21 +187,22 @@ impl Omitted {
         let head = read_section(&mut records).unwrap_or_default();
         let Ok((origin, stamped_at)) = serde_json::from_slice::<(Origin, SystemTime)>(&head) else {
             let is_own = |path: &Path, entry: &Listed| !cached.take(Area::Work, path, entry);
-            return Ok((Listing::filtered(open_root(folder)?, &["*"], is_cancelled, is_own)?, None));
+            return Ok((Listing::filtered(open_root(folder)?, &["*"], is_cancelled, observe, is_own)?, None));
         };
         let mut unseen: HashSet<&[u8]> = HashSet::with_capacity(entries(records).count());
         unseen.extend(entries(records));
         let mut untouched_packs: Vec<PathBuf> = Vec::new();
-        let mut listing = Listing::filtered(open_root(folder)?, &["*"], is_cancelled, |path, entry| {
-            // A file that has changed in the tick of the stamps could have changed again unnoticed.
-            let is_untouched = entry.kind.is_file()
-                && (entry.changed_at < stamped_at || is_pack(path))
-                && unseen.remove(record(stamp(path, entry), path).as_slice());
-            if is_untouched && is_pack(path) {
-                untouched_packs.push(path.to_owned());
-            }
-            (!is_untouched || is_pack(path)) && !cached.take(Area::Work, path, entry)
-        })?;
+        let mut listing =
+            Listing::filtered(open_root(folder)?, &["*"], is_cancelled, observe, |path, entry| {
+                // A file that has changed in the tick of the stamps could have changed again unnoticed.
+                let is_untouched = entry.kind.is_file()
+                    && (entry.changed_at < stamped_at || is_pack(path))
+                    && unseen.remove(record(stamp(path, entry), path).as_slice());
+                if is_untouched && is_pack(path) {
+                    untouched_packs.push(path.to_owned());
+                }
+                (!is_untouched || is_pack(path)) && !cached.take(Area::Work, path, entry)
+            })?;
         let outdated = entries(records).filter(|known| unseen.contains(*known));
         let mut outdated: Vec<&Path> =
             outdated.filter_map(|known| known.get(STAMP_DIGITS..)).map(as_path).collect();
@@ -296,8 +297,4 @@ fn clock_of(folder: &Path) -> io::Result<SystemTime> {
 
 fn is_pack(path: &Path) -> bool {
     path.starts_with(PACKS)
-}
-
-fn as_path(bytes: &[u8]) -> &Path {
-    Path::new(OsStr::from_bytes(bytes))
 }

@@ -1,16 +1,19 @@
 //! The parts of a job's seal that lie outside its folder: its homes, its temporary folders, and the tools into which its
-//! steps have installed packages. In the stream of a link, the omitted caches come first, and then one archive for each.
+//! steps have installed packages. In the stream of a link, the omitted caches come first, then the [`Details`] of
+//! all folders, and then one archive for each part.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read, Seek, Write};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
-use super::StoredFolder;
-use super::archive::{check_size, open_root, read_number, remove};
+use super::archive::{check_size, open_root, read_number, read_section, remove, write_section};
+use super::attributes::{self, Collector};
 use super::caches::{self, CachedFiles, OmittedCache};
-use crate::files::{Listing, PathSample, empty_folder, open_inside, unpack_exactly};
+use super::{StoredFolder, git_index};
+use crate::files::{Found, Listing, empty_folder, open_inside, unpack_exactly};
 use crate::job::{HOME_MARK, restore_temp_folder, temp_folder_of, temp_path_of};
 use crate::toolchains::{COPIES, SANDBOXED, changed_copies, installed};
 
@@ -72,10 +75,15 @@ pub(super) struct JobHead {
     /// The private files that mark restored caches, and a home of the job.
     #[serde(alias = "cache_marks")]
     marks: Vec<String>,
-    /// A sample of the entries whose owner or special bits a restore loses.
-    inexact: Option<String>,
-    /// A sample of the named pipes and devices, which a restore lacks.
-    pipes: Option<String>,
+    /// The folders that have [`Details`]. An older seal has none.
+    #[serde(default)]
+    detailed: Vec<Area>,
+}
+
+/// What the archive of a folder does not hold.
+struct Details {
+    attributes: Vec<u8>,
+    git: git_index::Notes,
 }
 
 /// A copy of a tool that no step has changed, with its name and its exact version. An older seal lacks that version.
@@ -102,15 +110,6 @@ impl JobHead {
         {
             warnings.push(moved("the job's temporary folder", old, &new, "`TMPDIR`"));
         }
-        warnings.extend(self.inexact.as_ref().map(|paths| {
-            format!(
-                "a seal holds no owners and no setuid, setgid or sticky bits, so these have changed for {paths}. \
-                 Set them in the step that needs them"
-            )
-        }));
-        warnings.extend(self.pipes.as_ref().map(|paths| {
-            format!("a seal holds no named pipes or devices, so the job lacks {paths}. Create them in the step that needs them")
-        }));
         warnings
     }
 }
@@ -119,18 +118,22 @@ impl JobHead {
 pub(super) struct ListedJob {
     pub(super) head: JobHead,
     caches: Vec<OmittedCache>,
+    details: Vec<Details>,
     listings: Vec<Listing>,
 }
 
 impl ListedJob {
-    /// `work` lists the job's folder, and `cached` has seen its entries.
+    /// `work` lists the job's folder since `began`. `of_work` and `cached` have seen its entries.
     pub(super) fn of(
         folder: &StoredFolder,
         work: &Listing,
+        of_work: Collector,
         mut cached: CachedFiles,
+        began: SystemTime,
         is_cancelled: &dyn Fn() -> bool,
     ) -> io::Result<Self> {
         let (mut areas, mut listings, mut tools) = (Vec::new(), Vec::new(), Vec::new());
+        let mut attributes = vec![of_work.finish(&open_root(folder)?)?];
         for area in Area::OUTSIDE {
             let root = match area.open(folder, false) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
@@ -153,30 +156,30 @@ impl ListedJob {
             if !patterns.is_empty() {
                 let patterns = Vec::from_iter(patterns.iter().map(String::as_str));
                 let is_own = |path: &Path, entry: &_| !cached.take(area, path, entry);
-                let mut listing = Listing::filtered(root, &patterns, is_cancelled, is_own)?;
+                let mut collector = Collector::new(folder)?;
+                let mut observe = |found: &Found<'_>| collector.add(found);
+                let mut listing =
+                    Listing::filtered(root.try_clone()?, &patterns, is_cancelled, &mut observe, is_own)?;
+                attributes.push(collector.finish(&root)?);
                 listing.make_exact();
                 listings.push(listing);
                 areas.push(area);
             }
         }
-        let names =
-            fs::read_dir(&folder.private)?.flatten().filter_map(|entry| entry.file_name().into_string().ok());
-        let mut marks = Vec::from_iter(names.filter(|name| is_carried_mark(name)));
-        marks.sort_unstable();
-        let (caches, temp) = (cached.omitted(), temp_path_of(&folder.private));
-        let inexact = inexact_entries(work, temp.is_some());
-        let pipes = std::iter::once(work).chain(&listings).find_map(|listing| listing.pipes.clone());
+        let git =
+            git_index::note(&Vec::from_iter(std::iter::once(work).chain(&listings)), began, is_cancelled)?;
+        let details = attributes.into_iter().zip(git).map(|(attributes, git)| Details { attributes, git });
+        let caches = cached.omitted();
         let head = JobHead {
             root: folder.root.clone(),
-            temp,
+            temp: temp_path_of(&folder.private),
             tools,
             cache_count: caches.len(),
+            detailed: [&[Area::Work][..], &areas[..]].concat(),
             areas,
-            marks,
-            inexact,
-            pipes,
+            marks: carried_marks(&folder.private)?,
         };
-        Ok(Self { head, caches, listings })
+        Ok(Self { head, caches, details: details.collect(), listings })
     }
 
     /// `folder_bytes` is the size of the files that the seal stores of the job's folder.
@@ -190,6 +193,11 @@ impl ListedJob {
         let bytes = self.listings.iter().map(Listing::bytes).fold(folder_bytes, u64::saturating_add);
         check_size("job", bytes, folder.bytes_max)?;
         self.caches.iter().try_for_each(|cache| cache.write(output))?;
+        for Details { attributes, git } in &self.details {
+            for section in [attributes, &git.indexes, &git.tracked] {
+                write_section(output, section)?;
+            }
+        }
         for listing in &self.listings {
             let mut archive = tempfile::tempfile_in(&folder.private)?;
             listing.pack(BufWriter::new(&archive), is_cancelled)?;
@@ -205,12 +213,19 @@ impl ListedJob {
 pub(super) struct StoredJob {
     pub(super) head: JobHead,
     pub(super) caches: Vec<OmittedCache>,
+    details: Vec<Details>,
 }
 
 impl StoredJob {
     pub(super) fn read(head: JobHead, input: &mut impl Read) -> io::Result<Self> {
         let caches = (0..head.cache_count).map(|_| OmittedCache::read(input)).collect::<io::Result<_>>()?;
-        Ok(Self { head, caches })
+        let mut details = Vec::new();
+        for _ in &head.detailed {
+            let attributes = read_section(input)?;
+            let git = git_index::Notes { indexes: read_section(input)?, tracked: read_section(input)? };
+            details.push(Details { attributes, git });
+        }
+        Ok(Self { head, caches, details })
     }
 
     pub(super) fn skip_areas(&self, input: &mut impl Read) -> io::Result<()> {
@@ -250,6 +265,17 @@ impl StoredJob {
         marks.try_for_each(|name| File::create(folder.private.join(name)).map(drop))
     }
 
+    /// Call this when all folders have their files. The indexes come last, because they record each change.
+    pub(super) fn restore_details(&self, folder: &StoredFolder) -> io::Result<()> {
+        let mut folders = Vec::new();
+        for (area, details) in self.head.detailed.iter().zip(&self.details) {
+            let root = area.open(folder, false)?;
+            attributes::restore(&details.attributes, &root)?;
+            folders.push((root, &details.git));
+        }
+        git_index::update(&folders)
+    }
+
     pub(super) fn put_back_caches(
         &self,
         area: Area,
@@ -266,15 +292,11 @@ impl StoredJob {
     }
 }
 
-/// Containers leave files of other users as a rule, so owners count only in a job with unconfined steps.
-fn inexact_entries(work: &Listing, counts_owners: bool) -> Option<String> {
-    let (user, mut sample) = (rustix::process::geteuid().as_raw(), PathSample::default());
-    for (path, entry) in &work.entries {
-        if entry.has_special_bits || (counts_owners && entry.owner != user) {
-            sample.add(path);
-        }
-    }
-    sample.text()
+fn carried_marks(private: &Path) -> io::Result<Vec<String>> {
+    let names = fs::read_dir(private)?.flatten().filter_map(|entry| entry.file_name().into_string().ok());
+    let mut marks = Vec::from_iter(names.filter(|name| is_carried_mark(name)));
+    marks.sort_unstable();
+    Ok(marks)
 }
 
 fn is_carried_mark(name: &str) -> bool {

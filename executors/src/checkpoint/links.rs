@@ -7,19 +7,21 @@ use std::fs::File;
 use std::io::{self, BufReader, Seek};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use orc_client::wire::{ArtifactRef, Checkpoint};
 use orc_client::{TaskCtx, TaskError, Upload};
 use serde::{Deserialize, Serialize};
 
 use super::archive::{self, Selected, read_section, remove, write_section};
+use super::attributes::Collector;
 use super::caches::CachedFiles;
 use super::chain::{Chain, Link};
 use super::commit::{Omitted, Origin, Repeated};
 use super::delta::Decoder;
 use super::job::{self, JobHead, ListedJob, StoredJob};
 use super::{Area, StoredFolder, download, find, read_steadily, send, upload};
-use crate::files::{Listing, until_dropped};
+use crate::files::{Found, Listing, until_dropped};
 use crate::setup::files_failed;
 
 #[derive(Serialize, Deserialize)]
@@ -73,16 +75,17 @@ pub(super) fn pack_folder(
     chain: &Chain,
     is_cancelled: &dyn Fn() -> bool,
 ) -> io::Result<Link> {
-    let mut cached = CachedFiles::read(&folder.private);
-    let (mut listing, omitted) = Omitted::list(folder, &mut cached, is_cancelled)?;
+    let (began, mut cached) = (SystemTime::now(), CachedFiles::read(&folder.private));
     let is_sealed = folder.private.join(job::MARK).exists();
+    let mut collector = is_sealed.then(|| Collector::new(folder)).transpose()?;
+    let mut observe = |found: &Found<'_>| collector.as_mut().map_or(Ok(()), |collector| collector.add(found));
+    let (mut listing, omitted) = Omitted::list(folder, &mut cached, &mut observe, is_cancelled)?;
     if is_sealed {
         listing.make_exact();
     }
-    let (job, own_bytes) = (
-        is_sealed.then(|| ListedJob::of(folder, &listing, cached, is_cancelled)).transpose()?,
-        listing.bytes(),
-    );
+    let job =
+        collector.map(|collector| ListedJob::of(folder, &listing, collector, cached, began, is_cancelled));
+    let (job, own_bytes) = (job.transpose()?, listing.bytes());
     let (origin, outdated) = omitted.map(|omitted| (omitted.origin, omitted.outdated)).unzip();
     let (base, base_list) = chain.base()?.unzip();
     let packed_bytes =
@@ -156,8 +159,9 @@ impl LinkedFolder {
                 (Some(job), None) => job.skip_areas(last)?,
                 (None, _) => {}
             }
-            archive::unpack(&target, base, changes, || {
-                if let Some((job, archives)) = job.as_ref().zip(archives.as_ref()) {
+            let whole_job = job.as_ref().zip(archives.as_ref());
+            let fill = || -> io::Result<()> {
+                if let Some((job, archives)) = whole_job {
                     job.put_back_caches(Area::Work, &target, archives)?;
                 }
                 files = commit
@@ -165,7 +169,9 @@ impl LinkedFolder {
                     .map(|(omitted, checkout)| omitted.put_back(checkout, &target))
                     .transpose()?;
                 Ok(())
-            })?;
+            };
+            let finish = || whole_job.map_or(Ok(()), |(job, _)| job.restore_details(&target));
+            archive::unpack(&target, base, changes, fill, finish)?;
             Ok((commit.map(|(omitted, _)| omitted).zip(files), held))
         });
         let (restored, held) = unpacked.await?;

@@ -1,6 +1,7 @@
 //! Stores a folder in the cluster, and rebuilds it on any worker. See decision 077.
 
 mod archive;
+mod attributes;
 mod caches;
 mod chain;
 mod commit;
@@ -176,7 +177,7 @@ impl StoredFolder {
             let folder = self.clone();
             let unpacked = until_dropped(move |_| {
                 let _held = held;
-                archive::unpack(&folder, base, changes, || Ok(()))
+                archive::unpack(&folder, base, changes, || Ok(()), || Ok(()))
             });
             unpacked.await.map_err(files_failed)?;
         } else {

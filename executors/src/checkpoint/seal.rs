@@ -10,7 +10,7 @@ use orc_client::{TaskCtx, TaskError};
 
 use super::chain::Chain;
 use super::links::{LinkedFolder, download_all};
-use super::{Area, NOTES, StoredFolder, WORKSPACE_LOST, download, find, git_index};
+use super::{Area, NOTES, StoredFolder, WORKSPACE_LOST, download, find};
 use crate::files::until_dropped;
 use crate::setup::{files_failed, turn_to_unpack, unless_cancelled};
 use crate::{Workdir, Workspace, Workspaces};
@@ -98,7 +98,6 @@ async fn fill(
         None => None,
     };
     let held = linked.unpack_job(&folder, checkout, Some(archives), held).await.map_err(files_failed)?;
-    git_index::refresh_all(&folder).boxed().await.map_err(files_failed)?;
     // Without notes, the next link would replace the earlier seals.
     let adopt = move |_: &dyn Fn() -> bool| {
         let _held = held;

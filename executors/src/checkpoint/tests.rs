@@ -48,7 +48,8 @@ fn a_rebuilt_folder_equals_the_original() {
     assert!(changes.file.as_file().metadata().unwrap().len() < 20_000);
 
     shell(&new.root, "touch leftover");
-    archive::unpack(&new, base.file.reopen().unwrap(), changes.file.reopen().ok(), || Ok(())).unwrap();
+    archive::unpack(&new, base.file.reopen().unwrap(), changes.file.reopen().ok(), || Ok(()), || Ok(()))
+        .unwrap();
     assert_eq!(shell(&new.root, DESCRIBE), shell(&old.root, DESCRIBE));
     let moved = fs::read_to_string(new.private.join(crate::exports::FILE)).unwrap();
     assert!(moved.contains(new.root.join("bin").to_str().unwrap()), "{moved}");
@@ -80,6 +81,11 @@ impl Store {
     async fn restore(&self, folder: &StoredFolder, checkout: Option<Repeated>) -> io::Result<()> {
         let links = self.files.iter().map(|file| file.try_clone().unwrap()).collect();
         LinkedFolder::open(&links)?.unpack(folder, checkout, ()).await
+    }
+
+    async fn restore_job(&self, folder: &StoredFolder, checkout: Option<Repeated>) -> io::Result<()> {
+        let links = self.files.iter().map(|file| file.try_clone().unwrap()).collect();
+        LinkedFolder::open(&links)?.unpack_job(folder, checkout, Some(Vec::new()), ()).await
     }
 }
 
@@ -196,6 +202,106 @@ async fn a_folder_is_not_rebuilt_on_another_commit_or_by_an_older_worker() {
     assert!(error.to_string().contains("checkout differs"), "{error}");
 
     store.files[0].rewind().unwrap();
-    let error = archive::unpack(&new, &store.files[0], None, || Ok(())).unwrap_err();
+    let error = archive::unpack(&new, &store.files[0], None, || Ok(()), || Ok(())).unwrap_err();
     assert!(error.to_string().contains("upgrade the worker"), "{error}");
+}
+
+fn sealed(folder: StoredFolder) -> StoredFolder {
+    fs::write(folder.private.join(SEALED_MARK), "").unwrap();
+    fs::create_dir_all(folder.private.join("home")).unwrap();
+    folder
+}
+
+#[tokio::test]
+async fn a_seal_keeps_owners_special_bits_pipes_extended_attributes_and_early_times() {
+    let (parent, mut store) = (tempfile::tempdir().unwrap(), Store::default());
+    let mut last = sealed(folder(parent.path(), "first"));
+    shell(
+        &last.root,
+        "mkdir shared drop locked; touch helper owned noted early ../home/helper; ln -s early link
+        mkfifo -m 640 locked/queue ../home/queue; [ $(id -u) != 0 ] || chown -h 7:8 owned helper link locked/queue
+        chmod 4755 helper ../home/helper; chmod 2775 shared; chmod 1777 drop; chmod 555 locked; chmod 750 .
+        touch -h -d '1960-01-01 00:00:00.25' early link",
+    );
+    rustix::fs::setxattr(last.root.join("noted"), "user.origin", b"build", rustix::fs::XattrFlags::empty())
+        .unwrap();
+    shell(&last.root, "chmod 444 noted");
+    let describe = "find . ../home -printf '%p %M %U:%G %T@\\n' | sort";
+    let expected = shell(&last.root, describe);
+    for name in ["second", "third"] {
+        store.save(&last, true);
+        shell(&last.root, "chmod u+w locked");
+        last = sealed(folder(parent.path(), name));
+        store.restore_job(&last, None).await.unwrap();
+        assert_eq!(shell(&last.root, describe), expected);
+        let mut value = [0_u8; 5];
+        rustix::fs::getxattr(last.root.join("noted"), "user.origin", &mut value).unwrap();
+        assert_eq!(&value, b"build");
+    }
+    shell(&last.root, "chmod u+w locked");
+}
+
+#[test]
+fn a_folder_that_lacks_its_attributes_does_not_count_as_restored() {
+    let parent = tempfile::tempdir().unwrap();
+    let [old, new] = ["old", "new"].map(|name| folder(parent.path(), name));
+    fs::write(old.private.join(IDENTITY), "old").unwrap();
+    let base = archive::pack(&old, true, &|| false).unwrap();
+    let refuse = || Err(io::ErrorKind::PermissionDenied.into());
+    archive::unpack(&new, base.file.reopen().unwrap(), None, || Ok(()), refuse).unwrap_err();
+    assert!(!new.private.join(IDENTITY).exists());
+}
+
+#[test]
+fn a_job_with_a_device_is_not_sealed() {
+    let parent = tempfile::tempdir().unwrap();
+    let old = sealed(folder(parent.path(), "old"));
+    // Any user may create this device, with which overlay file systems mark a removed file.
+    shell(&old.root, "mknod ../home/removed c 0 0");
+    let chain = Chain::open(&old.private.join(NOTES), &[]).unwrap();
+    let error = links::pack_folder(&old, &chain, &|| false).map(drop).unwrap_err();
+    assert!(error.to_string().starts_with("removed: a seal holds no devices"), "{error}");
+}
+
+#[tokio::test]
+async fn git_finds_the_same_modified_files_after_a_restore() {
+    for (options, script, tree) in [
+        ("", "git update-index --index-version 4", "."),
+        ("", "git -c index.skipHash=true update-index --force-write-index", "."),
+        ("", "git update-index --split-index; touch -d 2021-01-01 a/x; git add a/x", "."),
+        ("--object-format=sha256", "git update-index --split-index", "."),
+        ("", "git sparse-checkout set --sparse-index a", "."),
+        (
+            "",
+            "git config filter.up.clean 'tr a-z A-Z'; echo 'x filter=up' >.git/info/attributes; git add --renormalize .",
+            ".",
+        ),
+        (
+            "",
+            "git worktree add -q ../home/tree; echo gitdir: ../../${PWD##*/}/.git/worktrees/tree >../home/tree/.git",
+            "../home/tree",
+        ),
+    ] {
+        let (parent, mut store) = (tempfile::tempdir().unwrap(), Store::default());
+        let mut last = sealed(folder(parent.path(), "first"));
+        // With an early time, git trusts the status of a file and does not compare its content.
+        shell(
+            &last.root,
+            &format!(
+                "git init -q {options}; mkdir -p a b .git/info; echo one | tee a/x b/x edited; ln -s a link
+                git add .; {GIT} commit -qm first; {script}; cd {tree}
+                touch -ch -d 2020-01-01 a/x edited link; git status; echo two >edited"
+            ),
+        );
+        for name in ["second", "third"] {
+            store.save(&last, true);
+            last = sealed(folder(parent.path(), name));
+            store.restore_job(&last, None).await.unwrap();
+            let modified = shell(&last.root.join(tree), "git fsck --no-dangling; git diff-files --name-only");
+            assert_eq!(modified, "edited", "{script}");
+            let index = shell(&last.root.join(tree), "git ls-files --debug a/x");
+            let inode = shell(&last.root.join(tree), "echo $(($(stat -c %i a/x) % 4294967296))");
+            assert!(index.contains(&format!("ino: {inode}\n")), "{script}: {index}");
+        }
+    }
 }

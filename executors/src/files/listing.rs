@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 use rustix::fs::{Mode, Stat, fchmod, fstat, readlinkat, symlinkat};
 use tar::{Builder, EntryType};
 
-use super::pack::{FirstPaths, append, append_exact_time, append_hard_link, inspect};
+use super::pack::{FirstPaths, Found, append, append_exact_time, append_hard_link, inspect, is_special};
 use super::{Selection, about, folder_and_name, invalid, open_below, open_file, open_inside};
 
 /// A listing is kept in memory.
@@ -25,8 +25,6 @@ pub(crate) struct Listing {
     root: File,
     selection: Selection,
     pub(crate) entries: BTreeMap<PathBuf, Listed>,
-    /// A sample of the named pipes and devices, which are no entries.
-    pub(crate) pipes: Option<String>,
     /// The further names of files with hard links, each with the first name.
     further_names: Vec<(PathBuf, PathBuf)>,
     /// Set by [`Self::make_exact`]. Holds the names that are packed as hard links, each with its target.
@@ -37,9 +35,7 @@ pub(crate) struct Listed {
     pub(crate) kind: EntryType,
     pub(crate) bytes: u64,
     pub(crate) inode: u64,
-    /// The setuid and setgid bits of a file, or the sticky bit of a folder. No archive holds them.
-    pub(crate) has_special_bits: bool,
-    pub(crate) owner: u32,
+    pub(crate) mode: u32,
     /// The time of the last change to content or attributes. A program cannot set it.
     pub(crate) changed_at: SystemTime,
     pub(crate) modified_at: SystemTime,
@@ -49,21 +45,27 @@ pub(crate) struct Listed {
 
 impl Listing {
     pub(crate) fn of(root: File, patterns: &[&str], is_cancelled: &dyn Fn() -> bool) -> io::Result<Self> {
-        Self::filtered(root, patterns, is_cancelled, |_, _| true)
+        Self::filtered(root, patterns, is_cancelled, &mut |_| Ok(()), |_, _| true)
     }
 
-    /// An entry that is not wanted takes no memory.
+    /// An entry that is not wanted takes no memory. `observe` sees it too, as well as named pipes and devices.
     pub(crate) fn filtered(
         root: File,
         patterns: &[&str],
         is_cancelled: &dyn Fn() -> bool,
+        observe: &mut dyn FnMut(&Found<'_>) -> io::Result<()>,
         mut is_wanted: impl FnMut(&Path, &Listed) -> bool,
     ) -> io::Result<Self> {
         let patterns = Vec::from_iter(patterns.iter().map(|pattern| (*pattern).to_owned()));
-        let (selection, mut entries) = (Selection::new(root.try_clone()?, &patterns)?, BTreeMap::new());
+        let selection = Selection::new(root.try_clone()?, &patterns)?.with_special_files();
+        let mut entries = BTreeMap::new();
         let (now, mut first_paths, mut further_names) =
             (SystemTime::now(), FirstPaths::default(), Vec::new());
-        let omitted = selection.walk(is_cancelled, &mut |found| {
+        selection.walk(is_cancelled, &mut |found| {
+            observe(found)?;
+            if is_special(found.kind) {
+                return Ok(());
+            }
             if entries.len() == LISTED_MAX {
                 return Err(invalid(format!("the folder has more than {LISTED_MAX} entries")));
             }
@@ -74,7 +76,7 @@ impl Listing {
             }
             Ok(())
         })?;
-        Ok(Self { root, selection, entries, pipes: omitted.pipes.text(), further_names, exact: None })
+        Ok(Self { root, selection, entries, further_names, exact: None })
     }
 
     /// Makes [`Self::pack`] keep hard links, and the exact times of folders and symbolic links. Workers of release
@@ -98,11 +100,20 @@ impl Listing {
     /// Visits the entries of a selection without keeping them.
     pub(crate) fn visit(selection: &Selection, visit: &mut dyn FnMut(&Path, &Listed)) -> io::Result<()> {
         let now = SystemTime::now();
-        let mut each = |found: &super::pack::Found<'_>| {
+        let mut each = |found: &Found<'_>| {
             visit(found.path, &Listed::of(found.kind, &found.stat, now));
             Ok(())
         };
         selection.walk(&|| false, &mut each).map(drop)
+    }
+
+    /// Visits the present entries of the folder, including those that were not wanted.
+    pub(crate) fn walk_again(
+        &self,
+        is_cancelled: &dyn Fn() -> bool,
+        visit: &mut dyn FnMut(&Found<'_>) -> io::Result<()>,
+    ) -> io::Result<()> {
+        self.selection.walk(is_cancelled, visit).map(drop)
     }
 
     pub(crate) fn bytes(&self) -> u64 {
@@ -180,8 +191,7 @@ impl Listed {
             kind,
             bytes: if kind.is_file() { stat.st_size.unsigned_abs() } else { 0 },
             inode: stat.st_ino,
-            has_special_bits: stat.st_mode & (if kind.is_dir() { 0o1000 } else { 0o6000 }) != 0,
-            owner: stat.st_uid,
+            mode: stat.st_mode,
             changed_at,
             modified_at: SystemTime::UNIX_EPOCH
                 + Duration::new(

@@ -31,7 +31,7 @@ pub(crate) use journal::Journal;
 pub(crate) use kept::{Obtained, open_copy, sha256};
 pub(crate) use listing::{Listed, Listing};
 pub(crate) use own_work::{ChangedByJob, OwnWork};
-pub(crate) use pack::Selection;
+pub(crate) use pack::{Found, Selection};
 pub(crate) use patterns::Patterns;
 pub(crate) use sources::Sources;
 pub(crate) use times::FileTimes;

@@ -31,6 +31,7 @@ pub(crate) struct Selection {
     excluded: Sources,
     keeps_hard_links: bool,
     enters_matches: bool,
+    has_special_files: bool,
     times: Option<FileTimes>,
 }
 
@@ -73,12 +74,12 @@ impl Survey {
     }
 }
 
-pub(super) struct Found<'a> {
-    parent: &'a File,
-    name: &'a OsStr,
-    pub(super) path: &'a Path,
-    pub(super) kind: EntryType,
-    pub(super) stat: Stat,
+pub(crate) struct Found<'a> {
+    pub(crate) parent: &'a File,
+    pub(crate) name: &'a OsStr,
+    pub(crate) path: &'a Path,
+    pub(crate) kind: EntryType,
+    pub(crate) stat: Stat,
 }
 
 /// The first path of each file that has several. Beside the inode, the key has the time of the last change,
@@ -112,15 +113,8 @@ struct Walk<'a> {
     is_cancelled: &'a dyn Fn() -> bool,
     visit: &'a mut dyn FnMut(&Found<'_>) -> io::Result<()>,
     entries: u64,
-    omitted: Omitted,
-}
-
-#[derive(Default)]
-pub(super) struct Omitted {
     /// The folders that could not be searched.
     unreadable: PathSample,
-    /// The selected named pipes and devices. A socket is useless without its process, so it does not count.
-    pub(super) pipes: PathSample,
 }
 
 impl Selection {
@@ -132,6 +126,7 @@ impl Selection {
             excluded: Sources::default(),
             keeps_hard_links: false,
             enters_matches: true,
+            has_special_files: false,
             times: None,
         })
     }
@@ -155,10 +150,15 @@ impl Selection {
         Self { times, ..self }
     }
 
+    /// Also selects named pipes and devices, which cannot be packed.
+    pub(super) fn with_special_files(self) -> Self {
+        Self { has_special_files: true, ..self }
+    }
+
     pub(super) fn measure(&self, is_cancelled: &dyn Fn() -> bool) -> io::Result<Survey> {
         let (mut survey, mut unmatched) = (Survey::default(), Vec::from_iter(&self.patterns.included));
         let (user, mut first_paths) = (rustix::process::geteuid().as_raw(), FirstPaths::default());
-        let Omitted { unreadable, .. } = self.walk(is_cancelled, &mut |found| {
+        let unreadable = self.walk(is_cancelled, &mut |found| {
             if found.kind.is_file() && (found.stat.st_uid != user || found.stat.st_mode & 0o400 == 0) {
                 // During the upload, this error would look like a passing fault.
                 open_file(found.parent, found.name)?;
@@ -310,14 +310,16 @@ impl Selection {
         Ok(())
     }
 
+    /// Returns the folders that could not be searched.
     pub(super) fn walk(
         &self,
         is_cancelled: &dyn Fn() -> bool,
         visit: &mut dyn FnMut(&Found<'_>) -> io::Result<()>,
-    ) -> io::Result<Omitted> {
-        let mut walk = Walk { selection: self, is_cancelled, visit, entries: 0, omitted: Omitted::default() };
+    ) -> io::Result<PathSample> {
+        let mut walk =
+            Walk { selection: self, is_cancelled, visit, entries: 0, unreadable: PathSample::default() };
         walk.folder(&self.folder, Dir::read_from(&self.folder)?, Path::new(""), false)?;
-        Ok(walk.omitted)
+        Ok(walk.unreadable)
     }
 }
 
@@ -342,15 +344,10 @@ impl Walk<'_> {
             if !is_selected && !patterns.may_match_inside(path) {
                 continue;
             }
-            let Some((mut kind, mut stat)) = inspect(parent, name).map_err(about(path))? else {
-                let stat = statat(parent, name, AtFlags::SYMLINK_NOFOLLOW);
-                if is_selected
-                    && stat.is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) != FileType::Socket)
-                {
-                    self.omitted.pipes.add(path);
-                }
+            let Some((mut kind, mut stat)) = inspect(parent, name).map_err(about(path))? else { continue };
+            if is_special(kind) && !self.selection.has_special_files {
                 continue;
-            };
+            }
             let followed = if kind.is_symlink() && !is_whole { self.selection.follow(path) } else { None };
             if let Some(folder) = &followed {
                 (kind, stat) = (EntryType::Directory, fstat(folder)?);
@@ -370,7 +367,7 @@ impl Walk<'_> {
                             && !is_selected
                             && !patterns.names_folder(path) =>
                     {
-                        self.omitted.unreadable.add(path);
+                        self.unreadable.add(path);
                     }
                     // The folder has just been removed.
                     Err(error) if error.kind() == io::ErrorKind::NotFound && !is_selected => {}
@@ -395,7 +392,7 @@ fn sorted(mut list: Dir) -> impl Iterator<Item = Result<DirEntry, Errno>> {
     first.into_iter().chain(rest.into_iter().flatten())
 }
 
-/// Returns `None` for sockets, pipes and devices, and for a file that has just been removed.
+/// Returns `None` for a socket, which is useless without its process, and for a file that has just been removed.
 pub(super) fn inspect(parent: &File, name: &OsStr) -> io::Result<Option<(EntryType, Stat)>> {
     let stat = match statat(parent, name, AtFlags::SYMLINK_NOFOLLOW) {
         Err(Errno::NOENT) => return Ok(None),
@@ -405,8 +402,15 @@ pub(super) fn inspect(parent: &File, name: &OsStr) -> io::Result<Option<(EntryTy
         FileType::RegularFile => Some((EntryType::Regular, stat)),
         FileType::Directory => Some((EntryType::Directory, stat)),
         FileType::Symlink => Some((EntryType::Symlink, stat)),
+        FileType::Fifo => Some((EntryType::Fifo, stat)),
+        FileType::CharacterDevice => Some((EntryType::Char, stat)),
+        FileType::BlockDevice => Some((EntryType::Block, stat)),
         _ => None,
     })
+}
+
+pub(super) fn is_special(kind: EntryType) -> bool {
+    matches!(kind, EntryType::Fifo | EntryType::Char | EntryType::Block)
 }
 
 impl Found<'_> {
