@@ -15,8 +15,9 @@
 // The launcher exits with 0 when the worker has closed its socket, and the kernel then kills all other processes of the
 // container. It outlives SIGTERM, because the kubelet sends that to all containers at once, while the worker drains.
 //
-// `mark FOLDER [SECONDS PORT [CHECK...]]` is the hook after each start of a service's container, and records that start.
-// With SECONDS, it holds up the next containers until CHECK succeeds, or else until PORT is open.
+// `mark FOLDER [SOCKET SECONDS PORT [CHECK...]]` is the hook after each start of a service's container, and records that
+// start. With SOCKET, it holds up the next containers until CHECK succeeds, or else until PORT is open. The kubelet
+// neither reports nor stops the pod meanwhile, so this wait also ends when the worker has closed its socket.
 //
 // `wait SOCKET` is the hook before the stop of a service. It delays that stop until the worker has closed its socket.
 
@@ -245,6 +246,13 @@ static void append(long folder, const char *name, const char *text) {
     write_all(CALL(openat, folder, name, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644), text, length_of(text));
 }
 
+// The worker may not have opened its socket yet.
+static bool is_worker_gone(void) {
+    if (sources[3].fd < 0) sources[3].fd = connect_to_worker();
+    struct timespec now = {0, 0};
+    return sources[3].fd == -ECONNREFUSED || CALL(ppoll, sources + 3, 1, &now, 0) > 0;
+}
+
 // It always succeeds, because the kubelet would kill the service otherwise.
 static void mark(char **argv, char **env) {
     long folder = CALL(openat, AT_FDCWD, argv[0], O_RDONLY | O_CLOEXEC, 0);
@@ -259,12 +267,15 @@ static void mark(char **argv, char **env) {
     if (!argv[1]) return;
     fork_program();
     if (!program) {
-        while (!is_ready(number_in(argv[2]), argv + 3, env)) pause_for(200);
+        while (!is_ready(number_in(argv[3]), argv + 4, env)) pause_for(200);
         return;
     }
-    // The system call subtracts the time that it has waited.
-    struct timespec left = {number_in(argv[1]), 0};
-    while (status < 0 && CALL(ppoll, sources + 2, 1, &left, 0) > 0) reap();
+    set_worker_address(argv[1]);
+    for (long seconds = number_in(argv[2]); seconds > 0 && status < 0 && !is_worker_gone(); seconds--) {
+        // The system call subtracts the time that it has waited.
+        struct timespec left = {1, 0};
+        while (status < 0 && CALL(ppoll, sources + 2, 1, &left, 0) > 0) reap();
+    }
     kill_descendants();
 }
 
@@ -272,10 +283,11 @@ int main(int argc, char **argv) {
     if (argc < 3) return CALL(exit, 2, 0, 0, 0);
     CALL(rt_sigprocmask, SIG_BLOCK, &ALL_SIGNALS, 0, sizeof ALL_SIGNALS);
     sources[2].fd = checked(CALL(signalfd4, -1, &ALL_SIGNALS, sizeof ALL_SIGNALS, SFD_CLOEXEC | SFD_NONBLOCK));
-    set_worker_address(argv[2]);
-    if (argv[1][0] == 's') serve(argv + 1, argv + argc + 1);
-    if (argv[1][0] == 'm') mark(argv + 2, argv + argc + 1);
+    char mode = argv[1][0];
+    if (mode == 'm') mark(argv + 2, argv + argc + 1);
+    else set_worker_address(argv[2]);
+    if (mode == 's') serve(argv + 1, argv + argc + 1);
     char unsent;
-    if (argv[1][0] == 'w') read_all(connect_to_worker(), &unsent, 1);
+    if (mode == 'w') read_all(connect_to_worker(), &unsent, 1);
     return CALL(exit, 0, 0, 0, 0);
 }

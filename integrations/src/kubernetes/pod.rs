@@ -272,7 +272,7 @@ impl Builder<'_> {
         let is_needed = self.job.services.values().any(|other| other.needs.iter().any(|need| need == name));
         let mut started = vec![launcher(), "mark".to_owned(), layout::MARKS.target.to_owned()];
         if is_needed {
-            started.extend([limit.to_string(), service.port.unwrap_or_default().to_string()]);
+            started.extend([socket(), limit.to_string(), service.port.unwrap_or_default().to_string()]);
         }
         if let Some(ready) = &service.ready {
             let ready = check_variable(layout::READY_VARIABLE, ready.clone()).map_err(of_service)?;

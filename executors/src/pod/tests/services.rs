@@ -6,6 +6,9 @@ use tokio::net::TcpListener;
 use super::kubelet::SERVICE;
 use super::*;
 
+const LAUNCHER: &str = "/run/orc/bin/launcher";
+const SOCKET: &str = "/run/orc/socket/worker";
+
 async fn awaited(kubelet: &Kubelet, ctx: &TaskCtx) -> Result<(), TaskError> {
     let services = [("db".to_owned(), kubelet.pod.0.plan.services["db"].service.clone())].into();
     within(kubelet.pod.await_services(ctx, &services)).await
@@ -41,11 +44,7 @@ async fn a_ready_without_a_shell_fails_although_no_probe_begins() {
         return;
     }
     let kubelet = Kubelet::new(json!({ "image": "db", "ready": "check", "readyTimeout": 100 })).await;
-    assert!(
-        kubelet
-            .in_service(&["--tmpfs", "/bin", "/run/orc/bin/launcher", "mark", layout::MARKS.target], "")
-            .await
-    );
+    assert!(kubelet.in_service(&["--tmpfs", "/bin", LAUNCHER, "mark", layout::MARKS.target], "").await);
     assert!(error_of(&kubelet).await.contains("exit code 127: the image has no /bin/sh"));
 }
 
@@ -197,7 +196,7 @@ async fn the_hook_of_a_needed_service_waits_until_it_is_ready_or_its_time_is_ove
     let (kubelet, listener) =
         (Kubelet::new(json!({ "image": "db" })).await, TcpListener::bind("127.0.0.1:0").await);
     let (check, listener) = (layout::ready_command(layout::MARKS.target), listener.unwrap());
-    let hook = |seconds, port| vec!["/run/orc/bin/launcher", "mark", layout::MARKS.target, seconds, port];
+    let hook = |seconds, port| vec![LAUNCHER, "mark", layout::MARKS.target, SOCKET, seconds, port];
     let with_check = |seconds| [hook(seconds, "0"), check.iter().map(String::as_str).collect()].concat();
     let second_time = "cd /run/orc/marks; [ -e tried ] || { touch tried; false; }";
     assert!(kubelet.in_service(&with_check("600"), second_time).await);
@@ -206,6 +205,20 @@ async fn the_hook_of_a_needed_service_waits_until_it_is_ready_or_its_time_is_ove
     let port = listener.local_addr().unwrap().port().to_string();
     assert!(kubelet.in_service(&hook("600", &port), "").await);
     within(listener.accept()).await.unwrap();
+}
+
+#[tokio::test]
+async fn the_hook_of_a_needed_service_does_not_keep_the_pod_of_a_cancelled_job() {
+    if !can_start_containers() {
+        return;
+    }
+    let kubelet = Kubelet::new(json!({ "image": "db" })).await;
+    let argv = [LAUNCHER, "mark", layout::MARKS.target, SOCKET, "600", "0", "sleep", "600"];
+    let mut hook = kubelet.begin_in_service(&argv, "");
+    let (connection, _) = within(kubelet.pod.0._of_services[0].accept()).await.unwrap();
+    assert!(hook.try_wait().unwrap().is_none());
+    drop(connection);
+    assert!(within(hook.wait()).await.unwrap().success());
 }
 
 #[tokio::test]
@@ -224,7 +237,7 @@ async fn the_stop_of_a_service_waits_until_the_worker_is_gone() {
         return;
     }
     let kubelet = Kubelet::new(json!({ "image": "db" })).await;
-    let mut hook = kubelet.begin_in_service(&["/run/orc/bin/launcher", "wait", "/run/orc/socket/worker"], "");
+    let mut hook = kubelet.begin_in_service(&[LAUNCHER, "wait", SOCKET], "");
     let (connection, _) = within(kubelet.pod.0._of_services[0].accept()).await.unwrap();
     kubelet.start_service().await;
     assert!(hook.try_wait().unwrap().is_none());

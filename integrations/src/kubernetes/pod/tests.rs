@@ -122,7 +122,7 @@ fn a_needed_service_starts_first_and_holds_up_the_others_for_a_limited_time() {
     let [db, app] = [2, 3].map(|index| &spec["containers"][index]["lifecycle"]);
     assert_eq!(
         db["postStart"]["exec"]["command"],
-        json!([launcher(), "mark", "/run/orc/marks", "9", "5432"])
+        json!([launcher(), "mark", "/run/orc/marks", socket(), "9", "5432"])
     );
     assert_eq!(app["postStart"]["exec"]["command"], json!([launcher(), "mark", "/run/orc/marks"]));
     assert_eq!(spec["hostAliases"], json!([{ "ip": "127.0.0.1", "hostnames": ["app"] }]));
