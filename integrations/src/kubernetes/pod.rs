@@ -150,14 +150,21 @@ fn plan(claim: &str, job: &ClaimedJob, settings: &PodSettings) -> Result<Plan, S
 }
 
 /// Puts each service after those that it needs. The pod may lack a needed one, for which its steps then fail.
+///
+/// A needed service holds up all later ones, so it comes as late as it can. It may itself wait for another one.
 fn start_order(services: &BTreeMap<String, Service>) -> Result<Vec<&String>, String> {
     let (mut ordered, mut waiting) = (Vec::new(), Vec::from_iter(services.keys()));
     while !waiting.is_empty() {
-        let is_free = |name: &&String| !services[*name].needs.iter().any(|need| waiting.contains(&need));
-        let next = waiting.iter().position(is_free).ok_or("the `needs` of the services have a cycle")?;
-        ordered.push(waiting.remove(next));
+        let is_free = |name: &String| !services[name].needs.iter().any(|need| waiting.contains(&need));
+        let free = (0..waiting.len()).filter(|at| is_free(waiting[*at]));
+        let next = free.min_by_key(|at| is_needed(services, waiting[*at]));
+        ordered.push(waiting.remove(next.ok_or("the `needs` of the services have a cycle")?));
     }
     Ok(ordered)
+}
+
+fn is_needed(services: &BTreeMap<String, Service>, name: &str) -> bool {
+    services.values().any(|other| other.needs.iter().any(|need| need == name))
 }
 
 fn volumes(plan: &Plan, template: &Template) -> Vec<Value> {
@@ -269,7 +276,7 @@ impl Builder<'_> {
             env.push(self.secret_variable(&format!("{own_name}-{index}"), variable, value));
         }
         let limit = service.ready_timeout.map_or(READY_TIMEOUT, Duration::from).as_secs().clamp(1, 86_400);
-        let is_needed = self.job.services.values().any(|other| other.needs.iter().any(|need| need == name));
+        let is_needed = is_needed(&self.job.services, name);
         let mut started = vec![launcher(), "mark".to_owned(), layout::MARKS.target.to_owned()];
         if is_needed {
             started.extend([socket(), limit.to_string(), service.port.unwrap_or_default().to_string()]);

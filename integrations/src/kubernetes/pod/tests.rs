@@ -131,6 +131,15 @@ fn a_needed_service_starts_first_and_holds_up_the_others_for_a_limited_time() {
 }
 
 #[test]
+fn a_needed_service_does_not_hold_up_one_that_can_start_before_it() {
+    let services = json!({
+        "app": { "image": "app" }, "db": { "image": "db" }, "e2e": { "image": "e2e", "needs": ["app"] },
+    });
+    let spec = spec(json!({ "services": services }), Value::Null);
+    assert_eq!(each(&spec["containers"], "image"), ["orc:1", "db", "app", "e2e"]);
+}
+
+#[test]
 fn a_user_is_a_number_or_root() {
     let context = |user: Value| {
         spec(json!({ "containers": [{ "image": "a", "user": user }] }), Value::Null)["containers"][1]
