@@ -40,6 +40,8 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// What package managers and `chown` need. The Pod Security level `baseline` allows these.
 const ROOT_CAPABILITIES: [&str; 7] =
     ["CHOWN", "DAC_OVERRIDE", "FOWNER", "KILL", "NET_BIND_SERVICE", "SETGID", "SETUID"];
+/// `baseline` also allows these, which packages of rpm and the hooks of pacman need. A fork lacks them, as in a container.
+const TRUSTED_ROOT_CAPABILITIES: [&str; 3] = ["FSETID", "SETFCAP", "SYS_CHROOT"];
 
 /// What all pods of a pool have in common.
 #[derive(Clone, Debug, Default)]
@@ -244,7 +246,7 @@ impl Builder<'_> {
         let mounts = layout::SHARED.map(|shared| mount(shared, None, false));
         merge(&mut container, &json!({ "volumeMounts": mounts }));
         if let Some(user) = &setting.user {
-            merge(&mut container, &json!({ "securityContext": run_as(&text(user))? }));
+            merge(&mut container, &json!({ "securityContext": run_as(&text(user), self.job.is_confined)? }));
         }
         if let Some(gpus) = &setting.gpus {
             merge(
@@ -360,7 +362,7 @@ fn restricted(image: &str, pull: bool) -> Value {
 }
 
 /// Kubernetes does not read the accounts of an image, so it needs numbers.
-fn run_as(user: &str) -> Result<Value, String> {
+fn run_as(user: &str, is_confined: bool) -> Result<Value, String> {
     let id = |name: &str| {
         let number = if name == "root" { Some(0) } else { name.parse::<i32>().ok().filter(|id| *id >= 0) };
         number.ok_or_else(|| format!("a pod needs a number or `root` for `user`, such as 1000, not `{user}`"))
@@ -371,6 +373,9 @@ fn run_as(user: &str) -> Result<Value, String> {
         let of_root =
             json!({ "runAsNonRoot": false, "runAsGroup": 0, "capabilities": { "add": ROOT_CAPABILITIES } });
         merge(&mut context, &of_root);
+        if !is_confined {
+            merge(&mut context, &json!({ "capabilities": { "add": TRUSTED_ROOT_CAPABILITIES } }));
+        }
     }
     if let Some(gid) = gid {
         context["runAsGroup"] = id(gid)?.into();

@@ -153,6 +153,16 @@ fn a_user_is_a_number_or_root() {
 }
 
 #[test]
+fn root_can_install_packages_with_file_capabilities_except_in_a_fork() {
+    for is_confined in [false, true] {
+        let job = json!({ "containers": [{ "image": "a", "user": "root" }], "isConfined": is_confined });
+        let added =
+            spec(job, Value::Null)["containers"][1]["securityContext"]["capabilities"]["add"].to_string();
+        assert_eq!(["CHOWN", "SETFCAP"].map(|name| added.contains(name)), [true, !is_confined], "{added}");
+    }
+}
+
+#[test]
 fn a_job_that_fits_no_pod_is_refused_with_the_reason() {
     let service = |fields: Value| {
         let mut service = json!({ "image": "a" });
