@@ -28,6 +28,7 @@ const STEP_REQUESTS: [(&str, &str); 2] = [("cpu", "10m"), ("memory", "32Mi")];
 /// A volume of this name in the template replaces the default.
 const JOB_VOLUME: &str = "orc-job";
 const SHARED_MEMORY_VOLUME: &str = "orc-shm";
+const SHARED_MEMORY_PATH: &str = "/dev/shm";
 /// The user and the group of the orc image.
 const USER: u32 = 10_001;
 /// The smallest size of `/dev/shm`. The runtime's 64 MiB are too few for browsers.
@@ -323,7 +324,7 @@ impl Builder<'_> {
         container["volumeMounts"] = json!([
             mount(layout::PROGRAMS, None, true),
             mount(layout::SOCKETS, Some(name), true),
-            { "name": SHARED_MEMORY_VOLUME, "mountPath": "/dev/shm" },
+            { "name": SHARED_MEMORY_VOLUME, "mountPath": SHARED_MEMORY_PATH },
         ]);
         merge(&mut container, &self.template.step);
         container["name"] = name.into();

@@ -1,8 +1,9 @@
 //! Reads the operator's template for the pods of a pool.
 
+use orc_internal::pod as layout;
 use serde_json::{Value, json};
 
-use super::WORKER_CONTAINER;
+use super::{JOB_VOLUME, SHARED_MEMORY_PATH, SHARED_MEMORY_VOLUME, WORKER_CONTAINER};
 
 /// The template's container of this name is merged into the container of each script and service.
 const STEP_CONTAINER: &str = "step";
@@ -41,6 +42,11 @@ impl Template {
         }
         let part = |name| Some(given[name].clone()).filter(Value::is_object).unwrap_or_else(|| json!({}));
         let (metadata, mut spec) = (part("metadata"), part("spec"));
+        for field in ["labels", "annotations"] {
+            if !metadata[field].is_object() && !metadata[field].is_null() {
+                return Err(format!("needs an object of names and values in `{field}`"));
+            }
+        }
         if let Some((name, why)) = REFUSED.iter().find(|(name, _)| spec[name] == true) {
             return Err(format!("sets `{name}`, so {why}: remove it"));
         }
@@ -64,6 +70,7 @@ impl Template {
         if step.get("image").is_some() {
             return Err("sets the `image` of `step`: use --default-image".to_owned());
         }
+        check_mounts(&step)?;
         Ok(Self { pod: json!({ "metadata": metadata, "spec": spec }), worker, step, grace_seconds })
     }
 
@@ -97,6 +104,20 @@ fn take(spec: &mut Value, name: &str) -> Result<Value, String> {
     let fields = container.as_object_mut().expect("the list was checked");
     fields.retain(|field, value| !(value.is_null() && ["env", "volumeMounts"].contains(&field.as_str())));
     Ok(container)
+}
+
+/// Kubernetes refuses a container with two mounts at one path, which would fail every job.
+fn check_mounts(step: &Value) -> Result<(), String> {
+    let folders = layout::SHARED.into_iter().chain([layout::PROGRAMS, layout::SOCKETS, layout::MARKS]);
+    let of_job = folders.map(|folder| (folder.target, JOB_VOLUME));
+    for (path, volume) in of_job.chain([(SHARED_MEMORY_PATH, SHARED_MEMORY_VOLUME)]) {
+        if step["volumeMounts"].as_array().into_iter().flatten().any(|mount| mount["mountPath"] == path) {
+            return Err(format!(
+                "mounts {path} in `step`, as the bridge does: remove the mount, and name your volume `{volume}`"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Merges objects field by field, and appends to lists. Null removes a field.

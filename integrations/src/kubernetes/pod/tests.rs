@@ -242,3 +242,21 @@ fn a_template_that_would_break_the_pod_is_refused() {
     }
     assert_eq!(check(&settings(json!({ "spec": null }))), Ok(()));
 }
+
+#[test]
+fn a_mistake_in_a_template_stops_the_bridge_at_its_start_and_fails_no_job() {
+    let mounting = |path: &str| {
+        let step = json!({ "name": "step", "volumeMounts": [{ "name": "own", "mountPath": path }] });
+        json!({ "spec": { "containers": [step] } })
+    };
+    for (template, expected) in [
+        (json!({ "metadata": { "labels": ["team=a"] } }), "in `labels`"),
+        (json!({ "metadata": { "annotations": "a" } }), "in `annotations`"),
+        (mounting("/dev/shm"), "name your volume `orc-shm`"),
+        (mounting("/tmp"), "name your volume `orc-job`"),
+    ] {
+        let error = check(&settings(template)).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+    assert_eq!(check(&settings(mounting("/cache"))), Ok(()));
+}
