@@ -36,6 +36,8 @@ const FINAL_PULL_WORDS: [&str; 12] = [
 ];
 /// How long a worker may run without connecting.
 const CONNECT_WITHIN: Duration = Duration::from_mins(3);
+/// How long after its grace period a deleted pod may still be listed. That of a dead machine stays for ever.
+const REMOVAL_WITHIN: Duration = Duration::from_mins(1);
 /// How much of the end of a container's output a report has.
 const OUTPUT_BYTES_MAX: usize = 800;
 
@@ -45,12 +47,14 @@ pub(super) struct History {
     last: Option<ClaimReport>,
     stop_cause: Option<String>,
     worker_runs_since: Option<Instant>,
+    deleted_since: Option<Instant>,
 }
 
 impl History {
     pub(super) fn report(&mut self, pod: &Value, has_worker: bool, now: Instant) -> ClaimReport {
         self.stop_cause = stop_cause(pod).or(self.stop_cause.take());
-        let report = match self.end(pod, has_worker) {
+        let is_abandoned = is_deleted(pod) && (!has_worker || self.is_overdue(pod, now));
+        let report = match self.end(pod, is_abandoned) {
             Some(end) => end,
             None if has_worker => self.live(pod, String::new()),
             None => self.before_connection(pod, now),
@@ -65,7 +69,14 @@ impl History {
         })
     }
 
-    fn end(&self, pod: &Value, has_worker: bool) -> Option<ClaimReport> {
+    /// Uses only the bridge's clock, which may differ from that of the API server.
+    fn is_overdue(&mut self, deleted: &Value, now: Instant) -> bool {
+        let grace =
+            Duration::from_secs(deleted["metadata"]["deletionGracePeriodSeconds"].as_u64().unwrap_or(0));
+        now - *self.deleted_since.get_or_insert(now) >= grace.saturating_add(REMOVAL_WITHIN)
+    }
+
+    fn end(&self, pod: &Value, is_abandoned: bool) -> Option<ClaimReport> {
         let (status, worker) = (&pod["status"], container(pod, WORKER_CONTAINER));
         // A worker that the kubelet starts again exits at once with 0, so a failure is the end that matters.
         let is_failure = |end: &&Value| end["exitCode"] != 0;
@@ -73,8 +84,7 @@ impl History {
         let of_init =
             list(&status["initContainerStatuses"]).filter_map(|init| ends(init).next()).find(is_failure);
         let end = of_worker.or(of_init.filter(|_| !is_running(worker)));
-        let is_over =
-            matches!(text(&status["phase"]), "Failed" | "Succeeded") || (is_deleted(pod) && !has_worker);
+        let is_over = matches!(text(&status["phase"]), "Failed" | "Succeeded") || is_abandoned;
         if end.is_none() && !is_over {
             return None;
         }

@@ -76,6 +76,17 @@ fn a_pod_that_may_still_deploy_has_only_vanished() {
 }
 
 #[test]
+fn a_pod_that_stays_terminating_on_a_dead_machine_frees_its_slot() {
+    let grace = json!({ "deletionGracePeriodSeconds": 600 });
+    let stuck = with(deleted(pod(&[running("worker"), running("script-1")])), "metadata", &grace);
+    let (mut history, begun) = (History::default(), Instant::now());
+    for (seconds, expected) in [(0, "live"), (659, "live"), (660, "vanished")] {
+        let now = begun + Duration::from_secs(seconds);
+        assert_eq!(history.report(&stuck, true, now).state.as_str(), expected, "{seconds}");
+    }
+}
+
+#[test]
 fn the_end_of_a_pod_says_why() {
     let late = json!({ "phase": "Failed", "reason": "DeadlineExceeded", "message": "Too long" });
     let message = report(&with(pod(&[]), "status", &late), true).message;
