@@ -40,7 +40,9 @@ pub(super) enum Failure {
     Refused(String),
     #[error("the namespace has no quota left: {0}")]
     Quota(String),
-    #[error("the pool's template needs `resources` for `worker` and `step`: {0}")]
+    #[error(
+        "the pool's template needs `resources` for `worker` and `step`, or the job more `memory` or `cpus`: {0}"
+    )]
     Resources(String),
     /// An outage, or a fault that the operator can correct.
     #[error("the pool cannot use Kubernetes: {0}")]

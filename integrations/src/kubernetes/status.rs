@@ -82,8 +82,11 @@ impl History {
         let is_failure = |end: &&Value| end["exitCode"] != 0;
         let of_worker = ends(worker).find(is_failure).or_else(|| ends(worker).next());
         let of_init =
-            list(&status["initContainerStatuses"]).filter_map(|init| ends(init).next()).find(is_failure);
-        let end = of_worker.or(of_init.filter(|_| !is_running(worker)));
+            list(&status["initContainerStatuses"]).filter(|_| !is_running(worker)).find_map(|init| {
+                let end = ends(init).next().filter(is_failure)?;
+                Some(format!("its init container {} {}", text(&init["name"]), describe_end(end)))
+            });
+        let end = of_worker.map(|end| format!("its worker {}", describe_end(end))).or(of_init);
         let is_over = matches!(text(&status["phase"]), "Failed" | "Succeeded") || is_abandoned;
         if end.is_none() && !is_over {
             return None;
@@ -93,7 +96,7 @@ impl History {
             None if is_deleted(pod) => Some(format!("{} was deleted", subject(pod))),
             None => end.is_none().then(|| format!("{} has ended", subject(pod))),
         };
-        let parts = stop.into_iter().chain(end.map(|end| format!("its worker {}", describe_end(end))));
+        let parts = stop.into_iter().chain(end);
         let mut scripts = list(&pod["spec"]["containers"])
             .map(|spec| text(&spec["name"]))
             .filter(|name| name.starts_with(SCRIPT_PREFIX));
@@ -149,6 +152,10 @@ impl History {
 }
 
 fn fault_of(spec: &Value, container: &Value, earlier: Option<&ContainerFault>) -> Option<ContainerFault> {
+    // No pool can repair this, so the service counts as ended.
+    if text(&container["state"]["waiting"]["message"]).contains("no command specified") {
+        return Some(ContainerFault::new(FaultKind::Exited, "its image has no command, so set `command`", 1));
+    }
     let end = ends(container).next();
     let exits = restart_count(container).saturating_add(u32::from(end.is_some() && !is_running(container)));
     if let Some((kind, cause)) = obstacle(container) {
@@ -204,7 +211,10 @@ fn obstacle(container: &Value) -> Option<(FaultKind, String)> {
         }
         _ => return None,
     };
-    Some((kind, format!("{reason}: {message}")))
+    // Each try has a new id.
+    let is_id = |word: &str| word.len() == 64 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let words = Vec::from_iter(message.split(' ').filter(|word| !is_id(word.trim_matches('"'))));
+    Some((kind, format!("{reason}: {}", words.join(" "))))
 }
 
 /// Such as an eviction, a preemption or a deadline.

@@ -93,6 +93,9 @@ fn the_end_of_a_pod_says_why() {
     assert_eq!(message, "its pod job-1 on m was stopped: Too long (DeadlineExceeded)");
     let message = report(&pod(&[after("OOMKilled", ended("worker", "Completed"))]), true).message;
     assert_eq!(message, "its worker has ended with the exit code 137 (OOMKilled)");
+    let inits = json!({ "initContainerStatuses": [ended("prepare", "Completed"), ended("vault", "Error")] });
+    let message = report(&with(pod(&[]), "status", &inits), false).message;
+    assert_eq!(message, "its init container vault has ended with the exit code 137 (Error)");
 
     let evicted = json!({ "type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI" });
     let evicted = with(pod(&[running("worker")]), "status", &json!({ "conditions": [evicted] }));
@@ -194,6 +197,23 @@ fn the_pause_between_two_pulls_changes_no_report() {
         history.report(&pod(&[waiting("script-1", reason, message)]), true, Instant::now())
     });
     assert!(reports[0] == reports[1] && reports[1] == reports[2], "{reports:?}");
+}
+
+#[test]
+fn a_service_without_a_command_does_not_wait_for_the_operator() {
+    let message = "failed to generate spec: no command specified";
+    let service = waiting("service-1", "CreateContainerError", message);
+    assert_eq!(fault_in(&mut History::default(), service), "exited:1");
+}
+
+#[test]
+fn another_try_to_create_a_container_changes_no_report() {
+    let [first, second] = ["a", "1"].map(|digit| {
+        let message = format!("failed to generate container \"{}\" spec: no profile", digit.repeat(64));
+        report(&pod(&[waiting("script-1", "CreateContainerError", &message)]), true)
+    });
+    assert_eq!(first, second);
+    assert!(first.faults["script-1"].message.ends_with("container spec: no profile"), "{first:?}");
 }
 
 #[test]
