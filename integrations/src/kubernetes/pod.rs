@@ -15,12 +15,15 @@ use orc_client::wire::container::{Container, Service};
 use orc_client::wire::pools::ClaimedJob;
 use orc_internal::pod::{self as layout, Mount, Plan, PlannedService};
 use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 
 use self::template::{Template, merge};
 
 pub(super) const WORKER_CONTAINER: &str = "worker";
 pub(super) const SCRIPT_PREFIX: &str = "script-";
 pub(super) const SERVICE_PREFIX: &str = "service-";
+/// Has the [`PodSettings::revision`] with which the pod was made.
+pub(super) const REVISION_ANNOTATION: &str = "orc.dev/revision";
 /// The cluster keeps the faults of this many containers.
 const CONTAINERS_MAX: usize = 64;
 /// Without requests, a machine takes any number of these containers, and a quota on requests rejects the pod.
@@ -58,6 +61,13 @@ pub(super) struct PodSettings {
     pub(super) labels: Vec<(String, String)>,
     /// The variables for scripts.
     pub(super) env: Vec<(String, String)>,
+}
+
+impl PodSettings {
+    /// A hash of the settings that can keep a pod from starting. None of them is secret.
+    pub(super) fn revision(&self) -> String {
+        hex::encode(Sha256::digest(json!([self.image, self.template]).to_string()))
+    }
 }
 
 /// The pod reads the Secret that has the claim's id as its name.
@@ -116,6 +126,7 @@ pub(super) fn build(claim: &str, job: &ClaimedJob, settings: &PodSettings) -> Re
         pod["spec"]["hostAliases"] = json!([{ "ip": "127.0.0.1", "hostnames": hosts }]);
     }
     merge(&mut pod, &template.pod);
+    merge(&mut pod, &json!({ "metadata": { "annotations": { REVISION_ANNOTATION: settings.revision() } } }));
     Ok(Parts { pod, secret: builder.secret })
 }
 

@@ -37,7 +37,7 @@ use tokio::time::sleep;
 use super::{
     api::{Api, Failure, Kind},
     pod::{self, PodSettings},
-    status::History,
+    status::{History, end_if_outdated},
 };
 use crate::Error;
 
@@ -117,12 +117,14 @@ impl<'a> Pool<'a> {
 
     async fn round(&mut self) -> Result<(), orc_client::Error> {
         let pods = self.api.list(Kind::Pod).await.map(by_name);
-        let mut request = ReportClaims::default();
+        let (mut request, revision) = (ReportClaims::default(), self.settings.revision());
         for claim in &self.claims {
             let report = match pods.as_ref().ok().and_then(|pods| pods.get(&claim.id)) {
                 Some(pod) => {
                     let history = self.started.entry(claim.id.clone()).or_default();
-                    Some(history.report(pod, claim.has_worker, Instant::now()))
+                    let mut report = history.report(pod, claim.has_worker, Instant::now());
+                    end_if_outdated(&mut report, pod, claim.has_worker, &revision);
+                    Some(report)
                 }
                 None => self.report_without_pod(claim, pods.as_ref().err()),
             };

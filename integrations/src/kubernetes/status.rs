@@ -15,7 +15,7 @@ use orc_client::wire::pools::{ClaimReport, ClaimState, ContainerFault, FaultKind
 use orc_internal::pod::PULLER_PREFIX;
 use serde_json::Value;
 
-use super::pod::{SCRIPT_PREFIX, SERVICE_PREFIX, WORKER_CONTAINER};
+use super::pod::{REVISION_ANNOTATION, SCRIPT_PREFIX, SERVICE_PREFIX, WORKER_CONTAINER};
 
 /// With any other reason, the kubelet has lost sight of a container, and has not seen it end.
 const SEEN_ENDS: [&str; 5] = ["Completed", "Error", "OOMKilled", "StartError", "ContainerCannotRun"];
@@ -148,6 +148,23 @@ impl History {
             }
         }
         report
+    }
+}
+
+/// A pod keeps the settings with which it was made. If they have changed, it must not wait for their repair.
+pub(super) fn end_if_outdated(report: &mut ClaimReport, pod: &Value, has_worker: bool, revision: &str) {
+    let made_with = pod["metadata"]["annotations"][REVISION_ANNOTATION].as_str();
+    if report.state != ClaimState::Live || made_with.is_none_or(|made_with| made_with == revision) {
+        return;
+    }
+    let message = format!("{} has an earlier image or template of the pool", subject(pod));
+    if !has_worker {
+        *report = ClaimReport::new(ClaimState::Vanished, message);
+        return;
+    }
+    for fault in report.faults.values_mut().filter(|fault| fault.kind == FaultKind::Blocked) {
+        let message = format!("{message}: {}", fault.message);
+        *fault = ContainerFault::new(FaultKind::Lost, message, fault.exits.saturating_add(1));
     }
 }
 

@@ -209,6 +209,14 @@ fn a_template_adds_to_the_pod_and_can_remove_a_default() {
 }
 
 #[test]
+fn a_pod_records_the_revision_of_its_template() {
+    let template = json!({ "metadata": { "annotations": null } });
+    let pod = built(json!({}), template.clone()).unwrap().pod;
+    assert_eq!(pod["metadata"]["annotations"][REVISION_ANNOTATION], settings(template.clone()).revision());
+    assert_ne!(settings(template).revision(), settings(Value::Null).revision());
+}
+
+#[test]
 fn a_fork_gets_no_variable_or_token_of_the_template() {
     let step = json!({ "name": "step", "env": [{ "name": "KEY" }], "envFrom": [{}] });
     let template = json!({ "spec": { "automountServiceAccountToken": true, "containers": [step] } });

@@ -128,6 +128,26 @@ fn a_pod_whose_worker_has_not_connected_says_why() {
 }
 
 #[test]
+fn a_stuck_pod_makes_way_when_its_pool_is_repaired() {
+    let blocked = waiting("script-1", "CreateContainerConfigError", "secret \"typo\" not found");
+    for (containers, has_worker, revision, expected) in [
+        (vec![], false, "old", "live"),
+        (vec![], false, "new", "vanished"),
+        (vec![running("worker"), running("script-1")], true, "new", "live"),
+        (vec![running("worker"), blocked.clone()], true, "old", "live blocked:0"),
+        (vec![running("worker"), blocked], true, "new", "live lost:1"),
+    ] {
+        let pod =
+            with(pod(&containers), "metadata", &json!({ "annotations": { REVISION_ANNOTATION: "old" } }));
+        let mut report = report(&pod, has_worker);
+        end_if_outdated(&mut report, &pod, has_worker, revision);
+        let faults: String =
+            report.faults.values().map(|fault| format!(" {}:{}", fault.kind, fault.exits)).collect();
+        assert_eq!(format!("{}{faults}", report.state), expected);
+    }
+}
+
+#[test]
 fn a_worker_that_never_connects_loses_its_claim() {
     let (mut history, pod, begun) = (History::default(), pod(&[running("worker")]), Instant::now());
     let first = history.report(&pod, false, begun);
