@@ -67,6 +67,8 @@ pub struct Plan {
     pub omitted_services: BTreeMap<String, String>,
     /// The operator's variables for scripts.
     pub env: Vec<(String, String)>,
+    /// The variables that Kubernetes fills in for the pool's template, such as the pod's name. They describe no image.
+    pub filled_variables: Vec<String>,
 }
 
 impl Plan {

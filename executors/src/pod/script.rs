@@ -95,7 +95,9 @@ impl Pod {
     pub(crate) async fn image_hash(&self, ctx: &TaskCtx, setting: &Container) -> Result<String, TaskError> {
         let mut env = self.connect(ctx, self.launcher(setting)?).await?.env;
         env.retain(|name, _| {
-            !matches!(name.as_str(), "HOSTNAME" | "HOME") && !name.starts_with("KUBERNETES_")
+            !matches!(name.as_str(), "HOSTNAME" | "HOME")
+                && !name.starts_with("KUBERNETES_")
+                && !self.0.plan.filled_variables.contains(name)
         });
         Ok(hex::encode(Sha256::digest(serde_json::json!([setting.image, env]).to_string())))
     }

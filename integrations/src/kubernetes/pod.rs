@@ -90,7 +90,7 @@ pub(super) fn build(claim: &str, job: &ClaimedJob, settings: &PodSettings) -> Re
     if job.is_confined {
         template.confine();
     }
-    let plan = plan(claim, job, settings)?;
+    let plan = plan(claim, job, settings, &template)?;
     let mut builder = Builder { claim, job, settings, template: &template, secret: BTreeMap::new() };
     let (init, worker) = builder.worker(&plan)?;
     // The kubelet starts containers in this order, and a service that others need holds up those after it.
@@ -130,7 +130,7 @@ pub(super) fn build(claim: &str, job: &ClaimedJob, settings: &PodSettings) -> Re
     Ok(Parts { pod, secret: builder.secret })
 }
 
-fn plan(claim: &str, job: &ClaimedJob, settings: &PodSettings) -> Result<Plan, String> {
+fn plan(claim: &str, job: &ClaimedJob, settings: &PodSettings, template: &Template) -> Result<Plan, String> {
     let mut default_container = Container::default();
     default_container.image.clone_from(&settings.default_image);
     let mut containers = BTreeMap::new();
@@ -150,9 +150,15 @@ fn plan(claim: &str, job: &ClaimedJob, settings: &PodSettings) -> Result<Plan, S
         let container = format!("{SERVICE_PREFIX}{}", index + 1);
         services.insert(name.clone(), PlannedService { container, service: service.clone() });
     }
-    let (omitted_services, env) = (job.omitted_services.clone(), settings.env.clone());
-    let plan =
-        Plan { claim: claim.to_owned(), default_container, containers, services, omitted_services, env };
+    let plan = Plan {
+        claim: claim.to_owned(),
+        default_container,
+        containers,
+        services,
+        omitted_services: job.omitted_services.clone(),
+        env: settings.env.clone(),
+        filled_variables: template.filled_variables(),
+    };
     let count = plan.containers.len() + plan.services.len() + plan.pullers().count();
     if count > CONTAINERS_MAX {
         return Err(format!(

@@ -37,6 +37,7 @@ impl Kubelet {
         plan.containers.insert(SCRIPTS.to_owned(), default_container.clone());
         plan.default_container = default_container;
         plan.env.push(("OF_POOL".to_owned(), "pool".to_owned()));
+        plan.filled_variables.push("POD_IP".to_owned());
         plan.omitted_services.insert("late".to_owned(), "it reads steps.build".to_owned());
         if let Ok(service) = serde_json::from_value::<orc_client::wire::container::Service>(service) {
             for need in &service.needs {
@@ -87,6 +88,7 @@ impl Kubelet {
         }
         command.arg("--ro-bind").arg(self.path(layout::SOCKETS, name)).arg(layout::SOCKETS.target);
         command.args(["--setenv", "VERSION", version, "--setenv", "HOSTNAME", &crate::random_name()]);
+        command.args(["--setenv", "POD_IP", &crate::random_name()]);
         command.args(["--unshare-net", "/run/orc/bin/launcher", "serve", "/run/orc/socket/worker"]);
         command.spawn().expect("bubblewrap is installed")
     }

@@ -86,6 +86,17 @@ impl Template {
         merge(&mut self.step, &json!({ "env": null, "envFrom": null, "securityContext": context }));
     }
 
+    /// The variables of `step` that take their value from the pod or from another object.
+    pub(super) fn filled_variables(&self) -> Vec<String> {
+        let variables = self.step["env"].as_array().into_iter().flatten();
+        let is_filled = |variable: &&Value| variable["value"].as_str().is_none_or(|text| text.contains("$("));
+        variables
+            .filter(is_filled)
+            .filter_map(|variable| variable["name"].as_str())
+            .map(str::to_owned)
+            .collect()
+    }
+
     pub(super) fn has_volume(&self, name: &Value) -> bool {
         self.pod["spec"]["volumes"].as_array().into_iter().flatten().any(|volume| volume["name"] == *name)
     }

@@ -217,6 +217,19 @@ fn a_pod_records_the_revision_of_its_template() {
 }
 
 #[test]
+fn a_variable_that_differs_in_each_pod_is_kept_out_of_the_key_of_caches() {
+    let env = json!([
+        { "name": "IP", "valueFrom": { "fieldRef": { "fieldPath": "status.podIP" } } },
+        { "name": "URL", "value": "http://$(IP)" },
+        { "name": "MODE", "value": "ci" },
+    ]);
+    let parts =
+        built(json!({}), json!({ "spec": { "containers": [{ "name": "step", "env": env }] } })).unwrap();
+    let plan: Plan = serde_json::from_str(&parts.secret["plan"]).unwrap();
+    assert_eq!(plan.filled_variables, ["IP", "URL"]);
+}
+
+#[test]
 fn a_fork_gets_no_variable_or_token_of_the_template() {
     let step = json!({ "name": "step", "env": [{ "name": "KEY" }], "envFrom": [{}] });
     let template = json!({ "spec": { "automountServiceAccountToken": true, "containers": [step] } });
