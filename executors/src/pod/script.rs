@@ -79,7 +79,7 @@ impl Pod {
             if ctx.is_cancelled() && files.collect().is_ok() {
                 on_stop(Some(&finished));
             }
-            ctx.alive_while(user.take_back(ctx, launcher, &files.seen_at)).await;
+            ctx.alive_while(user.take_back(ctx, launcher, &self.0.launchers, &files.seen_at)).await;
         }
         files.collect().map_err(no_folder)?;
         if error.is_some() || finished.exit_code() != 0 {

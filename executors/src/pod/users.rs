@@ -49,11 +49,14 @@ impl OtherUser {
     }
 
     /// Lets the worker and later steps read and change the user's files. `attempt` is the folder of its results.
-    pub(super) async fn take_back(self, ctx: &TaskCtx, launcher: &Launcher, attempt: &str) {
+    pub(super) async fn take_back(self, ctx: &TaskCtx, launcher: &Launcher, all: &[Launcher], attempt: &str) {
         let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
         // Another user can change only its own files, so errors are expected.
         let script = match self.is_root {
-            true => format!("chown -hR {uid}:{gid} \"$@\""),
+            true => {
+                let active = all.iter().filter_map(Launcher::active_uid);
+                chown_script(uid, gid, &Vec::from_iter(active.filter(|active| ![0, uid].contains(active))))
+            }
             false => format!("chgrp -hR {gid} \"$@\"; chmod -R g+rwX \"$@\""),
         };
         let argv = ["/bin/sh", "-c", &script, "sh", WORKSPACE.target, HOME.target, TEMP.target, attempt];
@@ -67,6 +70,35 @@ impl OtherUser {
             let warning = "Warning: the files of this step's `user` may be closed to later steps. The image needs \
                            /bin/sh, chown, chgrp and chmod";
             ctx.log_to(&LogStream::System, warning);
+        }
+    }
+}
+
+/// Spares the files of `active` users, whose steps still write to them, and give them back when they end.
+fn chown_script(uid: u32, gid: u32, active: &[u32]) -> String {
+    let of_all = format!("chown -hR {uid}:{gid} \"$@\"");
+    if active.is_empty() {
+        return of_all;
+    }
+    let spared = Vec::from_iter(active.iter().map(|user| format!("! -user {user}"))).join(" ");
+    format!("command -v find || exec {of_all}; find \"$@\" {spared} -exec chown -h {uid}:{gid} {{}} +")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_end_of_a_root_step_leaves_a_parallel_step_its_files() {
+        let (programs, files) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (chown, own) = (programs.path().join("chown"), geteuid().as_raw());
+        std::os::unix::fs::symlink("/bin/echo", chown).unwrap();
+        for (active, is_taken) in [(vec![], true), (vec![own + 1], true), (vec![own + 1, own], false)] {
+            let mut shell = std::process::Command::new("/bin/sh");
+            shell.env("PATH", format!("{}:/usr/bin:/bin", programs.path().display()));
+            let output =
+                shell.args(["-c", &chown_script(7, 8, &active), "sh"]).arg(files.path()).output().unwrap();
+            assert_eq!(String::from_utf8_lossy(&output.stdout).contains("7:8"), is_taken, "{active:?}");
         }
     }
 }
