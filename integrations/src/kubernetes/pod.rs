@@ -42,8 +42,7 @@ const SLOTS: u32 = 16;
 const PLAN_BYTES_MAX: usize = 120 * 1024;
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// What package managers and `chown` need. The Pod Security level `baseline` allows these.
-const ROOT_CAPABILITIES: [&str; 7] =
-    ["CHOWN", "DAC_OVERRIDE", "FOWNER", "KILL", "NET_BIND_SERVICE", "SETGID", "SETUID"];
+const ROOT_CAPABILITIES: [&str; 6] = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "KILL", "SETGID", "SETUID"];
 /// `baseline` also allows these, which packages of rpm and the hooks of pacman need. A fork lacks them, as in a container.
 const TRUSTED_ROOT_CAPABILITIES: [&str; 3] = ["FSETID", "SETFCAP", "SYS_CHROOT"];
 
@@ -338,6 +337,8 @@ impl Builder<'_> {
     ) -> Result<Value, String> {
         check_image(image)?;
         let mut container = restricted(image, pull);
+        // Without it, Linux refuses to start a server whose file has this capability. `restricted` allows it.
+        container["securityContext"]["capabilities"]["add"] = json!(["NET_BIND_SERVICE"]);
         container["volumeMounts"] = json!([
             mount(layout::PROGRAMS, None, true),
             mount(layout::SOCKETS, Some(name), true),

@@ -147,9 +147,17 @@ fn a_user_is_a_number_or_root() {
             .take()
     };
     let (plain, with_group, root) = (context(json!(1000)), context(json!("7:8")), context(json!("root")));
-    assert_eq!((&plain["runAsUser"], &plain["capabilities"]), (&json!(1000), &json!({ "drop": ["ALL"] })));
+    assert_eq!((&plain["runAsUser"], &plain["capabilities"]["drop"]), (&json!(1000), &json!(["ALL"])));
     assert_eq!([&with_group["runAsUser"], &with_group["runAsGroup"]], [7, 8]);
     assert_eq!((&root["runAsUser"], &root["runAsNonRoot"]), (&json!(0), &json!(false)));
+}
+
+#[test]
+fn a_server_whose_file_may_bind_low_ports_can_start() {
+    let spec =
+        spec(json!({ "hasPlainScript": true, "services": { "web": { "image": "web" } } }), Value::Null);
+    let added = [0, 1, 2].map(|index| &spec["containers"][index]["securityContext"]["capabilities"]["add"]);
+    assert_eq!(added, [&Value::Null, &json!(["NET_BIND_SERVICE"]), &json!(["NET_BIND_SERVICE"])]);
 }
 
 #[test]
