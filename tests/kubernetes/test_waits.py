@@ -45,6 +45,16 @@ def test_a_pod_that_cannot_start_says_why(release: Release) -> None:
     pool.wait_until_clean(release)
 
 
+def test_a_stuck_pod_makes_way_when_its_pool_is_repaired(release: Release) -> None:
+    pool.install(release)
+    release.upgrade(pools={"default": {"template": {"spec": {"nodeSelector": {"kubernetes.io/os": "linus"}}}}})
+    run_id = pool.start(release, TRUE)
+    pool.wait_for_reason(release, run_id, "no machine can take")
+    release.upgrade(pools={"default": {"template": {"spec": {"nodeSelector": {"kubernetes.io/os": "linux"}}}}})
+    assert pool.ended(release, run_id)["status"] == "completed"
+    pool.wait_until_clean(release)
+
+
 def test_jobs_wait_for_a_quota_at_a_constant_number_of_calls(release: Release) -> None:
     kubernetes = release.kubernetes
     pool.install(release, limit=250)
