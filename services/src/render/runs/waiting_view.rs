@@ -87,7 +87,7 @@ impl WaitContext {
                     }
                     Some(_) => "its worker was unfit or went away".to_owned(),
                     None if task.error.is_none() && task.withdrawn_count > 0 => {
-                        "its model is busy, or its worker was unfit".to_owned()
+                        "its model is busy, or its worker was unfit or could not start".to_owned()
                     }
                     None => {
                         format!("attempt {} failed; the next one starts after a pause", task.attempts.max(1))
