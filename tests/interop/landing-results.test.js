@@ -26,7 +26,7 @@ async function offer(t, files, { account, message } = {}) {
   const runner = await startRunner(repository);
   const sha = await repository.push({ "src/a": "" }, { branch: "topic", message });
   const number = await repository.pullRequest("topic");
-  const answer = async () => (await host.comments(number)).find(({ body }) => /waits, because it (has no result|depends)|not merged|Merged as/.test(body))?.body;
+  const answer = async () => (await host.comments(number)).find(({ body }) => /waits, because it (has no result|depends)|without a verdict|not merged|Merged as/.test(body))?.body;
   const job = () => until("Gitea has a job", runner.take);
   return {
     ...{ host, sha, number, runner },
@@ -71,6 +71,15 @@ describe("the results of a landing", { concurrency: 3 }, () => {
     await pull.host.repository.call("PATCH", `/pulls/${pull.number}`, { title: "A better title" });
     for (const task of await pull.jobs()) await pull.runner.finish(task, task.context.job === "title" || null);
     assert.match(await pull.land(), /not merged, because it fails `CI \/ test \(pull_request\)`\. /);
+  });
+
+  test("a run that skips a cancelled job does not replace it on Gitea", async (t) => {
+    const title = `  title:\n    runs-on: ubuntu-latest\n    steps: [{ run: "true" }]\n`;
+    const pull = await offer(t, { ".gitea/workflows/ci.yml": workflow("CI", "{ pull_request: { types: [opened, edited] } }") + title });
+    for (const task of await pull.jobs()) await (task.context.job === "title" ? pull.runner.finish(task, true) : pull.runner.cancel(task));
+    await pull.host.repository.call("PATCH", `/pulls/${pull.number}`, { title: "A better title" });
+    for (const task of await pull.jobs()) await pull.runner.finish(task, task.context.job === "title" || null);
+    assert.match(await pull.land(), /`CI \/ test \(pull_request\)` has ended without a verdict/);
   });
 
   test("a run that skips a red job does not make it green on GitHub", async (t) => {

@@ -21,6 +21,7 @@ export async function startRunner(repository) {
   return {
     /** The next job, if any. It has `context.sha`, `context.event_name` and `secrets`. */
     take: async () => (await call("FetchTask", {})).task,
+    cancel: (task) => call("UpdateTask", { state: { id: task.id, result: "RESULT_CANCELLED", stoppedAt: new Date().toISOString() } }),
     /** With null for `isGreen`, the job's `if` is false. */
     async finish(task, isGreen, lines = []) {
       const verdict = isGreen ? "RESULT_SUCCESS" : "RESULT_FAILURE";

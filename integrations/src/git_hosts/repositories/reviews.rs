@@ -52,9 +52,10 @@ impl Repository<'_> {
         };
         let listed = self.listed_statuses(sha, pull_request).await.map_err(explain)?;
         let (mut failed, mut all) = (last_results(listed.clone(), &Files::new()), newest(listed));
-        // Gitea Actions replaces the status of a red job when a later run skips that job.
+        // Gitea Actions replaces the status of a red or cancelled job when a later run skips that job.
         failed.retain(|job| {
-            job.state == SentState::Red && all.iter().any(|later| later.is_skipped && later.name == job.name)
+            matches!(job.state, SentState::Red | SentState::Cancelled)
+                && all.iter().any(|later| later.is_skipped && later.name == job.name)
         });
         all.extend(failed);
         for status in &mut all {

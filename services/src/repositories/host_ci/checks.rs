@@ -12,6 +12,8 @@ const PUSH: &str = "push";
 const UNLISTED_EVENTS: [&str; 3] = [PULL_REQUEST, "pull_request_target", "dynamic"];
 /// `orc` and Gitea end the name of a status with its event.
 const EVENT_SUFFIXES: [&str; 3] = [" (push)", " (pull request)", " (pull_request)"];
+/// Only the names of Gitea's jobs have this event. It lists their run as one for `pull_request`.
+const TARGET_SUFFIX: &str = " (pull_request_target)";
 
 #[derive(Default)]
 pub(in crate::repositories) struct Checks {
@@ -19,6 +21,8 @@ pub(in crate::repositories) struct Checks {
     pub(in crate::repositories) statuses: Vec<CommitStatus>,
     /// The newest run of each workflow and event. `None` if the host shows none.
     runs: Option<Vec<WorkflowRun>>,
+    /// The suites of all runs, including the replaced ones.
+    suites: Vec<u64>,
     /// Whether an ignored or a replaced check is not green. GitHub still counts it.
     pub(in crate::repositories) has_waiver: bool,
     /// The red runs of pushes that have no job. GitHub reports an invalid file so on each push, whatever its triggers.
@@ -85,6 +89,8 @@ impl Checks {
         ignored: &[String],
     ) -> Checks {
         let listed = runs.as_deref().unwrap_or_default();
+        let unreached = unreached_jobs(&all, listed);
+        all.extend(unreached);
         let run_of = |status: &CommitStatus| listed.iter().find(|run| status.suite == Some(run.suite));
         let is_ignored = |status: &CommitStatus| {
             is_among(ignored, &status.name) || run_of(status).is_some_and(|run| is_among(ignored, &run.file))
@@ -98,13 +104,12 @@ impl Checks {
         invalid.retain(|run| !is_among(ignored, &run.file));
         let unfiltered = all.clone();
         all.retain(|status| match run_of(status) {
-            Some(run) => {
-                let is_open = matches!(status.state, SentState::Red | SentState::Pending);
-                newest.contains(run) || (is_open && is_only_skipped_since(status, run, &unfiltered, listed))
-            }
+            Some(run) => newest.contains(run) || outlasts(status, &replacing_jobs(run, &unfiltered, listed)),
             // Without its workflow, only a job without a verdict is known to be replaced.
             None => {
-                let replaces = |other: &CommitStatus| other.name == status.name && other.suite > status.suite;
+                let replaces = |other: &CommitStatus| {
+                    other.name == status.name && other.suite > status.suite && !other.is_skipped
+                };
                 status.state != SentState::Cancelled
                     || status.suite.is_none()
                     || !unfiltered.iter().any(replaces)
@@ -126,7 +131,8 @@ impl Checks {
         let is_dropped =
             |status: &CommitStatus| status.state != SentState::Green && !statuses.contains(status);
         let has_waiver = waived.iter().chain(&unfiltered).any(is_dropped);
-        Checks { statuses, runs: runs.is_some().then_some(newest), has_waiver, invalid }
+        let suites = listed.iter().map(|run| run.suite).collect();
+        Checks { statuses, runs: runs.is_some().then_some(newest), suites, has_waiver, invalid }
     }
 
     pub(in crate::repositories) fn has(&self, pattern: &str) -> bool {
@@ -140,8 +146,7 @@ impl Checks {
 
     /// The checks of other systems that were not skipped. The jobs of a workflow count through that workflow.
     pub(in crate::repositories) fn foreign_names(&self) -> impl Iterator<Item = &str> {
-        let is_job =
-            |status: &CommitStatus| self.runs.iter().flatten().any(|run| status.suite == Some(run.suite));
+        let is_job = |status: &CommitStatus| status.suite.is_some_and(|suite| self.suites.contains(&suite));
         let own = self.statuses.iter().filter(move |status| !status.is_skipped && !is_job(status));
         own.map(|status| status.name.as_str()).filter(|name| !name.starts_with("orc/"))
     }
@@ -267,38 +272,68 @@ fn without_event(name: &str) -> &str {
 
 /// Whether no other run replaces this one.
 fn counts(run: &WorkflowRun, all: &[WorkflowRun]) -> bool {
-    let replaces = |other: &WorkflowRun| match other.event == run.event {
-        // A run for a label or an edit is often skipped.
-        true => (!other.is_skipped, other.suite) > (!run.is_skipped, run.suite),
-        // A concurrency group often lets the run of the pull request cancel that of its push.
-        false => {
-            (&*run.event, run.state, &*other.event) == (PUSH, SentState::Cancelled, PULL_REQUEST)
-                && !other.is_skipped
-        }
-    };
-    !all.iter().any(|other| other.file == run.file && replaces(other))
+    !all.iter().any(|other| is_replaced_by(run, other))
 }
 
-/// Whether later runs have skipped this job of `run`, and none has repeated it. A run for a label or an edit often
-/// skips the tests, and still passes.
-fn is_only_skipped_since(
-    job: &CommitStatus,
+fn is_replaced_by(run: &WorkflowRun, other: &WorkflowRun) -> bool {
+    if other.file != run.file {
+        return false;
+    }
+    if other.event == run.event {
+        // A run for a label or an edit is often skipped.
+        return (!other.is_skipped, other.suite) > (!run.is_skipped, run.suite);
+    }
+    // A concurrency group often lets the run of the pull request cancel that of its push.
+    (&*run.event, run.state, &*other.event) == (PUSH, SentState::Cancelled, PULL_REQUEST) && !other.is_skipped
+}
+
+/// The jobs of the runs that replace `run`.
+fn replacing_jobs<'a>(
     run: &WorkflowRun,
-    jobs: &[CommitStatus],
+    jobs: &'a [CommitStatus],
     runs: &[WorkflowRun],
-) -> bool {
-    let is_later =
-        |other: &WorkflowRun| other.suite > run.suite && other.file == run.file && other.event == run.event;
-    let later: Vec<&CommitStatus> = jobs
-        .iter()
-        .filter(|other| runs.iter().any(|own| other.suite == Some(own.suite) && is_later(own)))
-        .collect();
-    later.iter().any(|other| other.is_skipped && stands_for(&other.name, &job.name))
-        && later.iter().all(|other| other.is_skipped || other.name != job.name)
+) -> Vec<&'a CommitStatus> {
+    let is_replacing = |job: &&CommitStatus| {
+        runs.iter().any(|other| job.suite == Some(other.suite) && is_replaced_by(run, other))
+    };
+    jobs.iter().filter(is_replacing).collect()
+}
+
+/// Whether a job of a replaced run still counts: it has not passed, and the `later` jobs only skip it or are for another
+/// event. A run for a label or an edit often skips the tests, and still passes.
+fn outlasts(job: &CommitStatus, later: &[&CommitStatus]) -> bool {
+    let is_for_target = job.name.ends_with(TARGET_SUFFIX);
+    let is_left_out = later.iter().any(|other| {
+        (other.is_skipped && stands_for(&other.name, &job.name))
+            || other.name.ends_with(TARGET_SUFFIX) != is_for_target
+    });
+    let is_repeated =
+        later.iter().any(|other| !other.is_skipped && without_event(&other.name) == without_event(&job.name));
+    job.state != SentState::Green && is_left_out && !is_repeated
+}
+
+/// A pending or cancelled run shows only the jobs that it has reached. If its replacement skips a job that no run has
+/// executed, that job gets the state of the unfinished run.
+fn unreached_jobs(jobs: &[CommitStatus], runs: &[WorkflowRun]) -> Vec<CommitStatus> {
+    let mut found = Vec::new();
+    for run in runs.iter().filter(|run| matches!(run.state, SentState::Pending | SentState::Cancelled)) {
+        let is_reached = |job: &&CommitStatus| {
+            let is_of_file = runs.iter().any(|own| job.suite == Some(own.suite) && own.file == run.file);
+            job.suite == Some(run.suite) || (is_of_file && !job.is_skipped)
+        };
+        let reached: Vec<&CommitStatus> = jobs.iter().filter(is_reached).collect();
+        for later in replacing_jobs(run, jobs, runs) {
+            if later.is_skipped && reached.iter().all(|job| !stands_for(&later.name, &job.name)) {
+                found.push(CommitStatus { name: later.name.clone(), is_skipped: false, ..status_of(run) });
+            }
+        }
+    }
+    found
 }
 
 /// The name of a skipped job lacks the values of its matrix, and the jobs of the workflow that it calls.
 fn stands_for(skipped: &str, name: &str) -> bool {
+    let (skipped, name) = (without_event(skipped), without_event(name));
     match skipped.split_once("${{") {
         Some((start, _)) => name.starts_with(start),
         None => name
@@ -391,6 +426,58 @@ pub(in crate::repositories) mod tests {
         assert_eq!(obstacles(&both, &[(1, "build", Cancelled), (2, "build", Green)], ""), "");
         assert_eq!(obstacles(&[], &[(1, "build", Cancelled), (2, "build", Green)], ""), "");
         assert_eq!(obstacles(&[run(1, "invalid.yml", PUSH, Red)], &[], ""), "");
+    }
+
+    /// The run 1 has this event, state and jobs. The run 2 of the pull request passes `title`, and skips `test`.
+    fn after_skip(event: &str, state: SentState, jobs: &[(u64, &str, SentState)], ignored: &str) -> Checks {
+        let job = |(suite, name, state): &(u64, &str, SentState)| CommitStatus {
+            suite: Some(*suite),
+            ..CommitStatus::new(*name, *state)
+        };
+        let mut all: Vec<CommitStatus> = jobs.iter().map(job).collect();
+        all.push(job(&(2, "title", Green)));
+        all.push(CommitStatus { is_skipped: true, ..job(&(2, "test", Green)) });
+        let runs = vec![run(1, "ci.yml", event, state), run(2, "ci.yml", PULL_REQUEST, Green)];
+        Checks::of(all, Some(runs), &[ignored.to_owned()])
+    }
+
+    #[test]
+    fn a_run_that_skips_a_job_does_not_replace_one_without_a_verdict() {
+        for (event, state, job, ignored, expected) in [
+            (PULL_REQUEST, Cancelled, Some(("test", Cancelled)), "", "test Cancelled"),
+            (PULL_REQUEST, Cancelled, Some(("test (linux)", Cancelled)), "", "test (linux) Cancelled"),
+            (PUSH, Cancelled, Some(("test", Cancelled)), "", "test Cancelled"),
+            (PULL_REQUEST, Cancelled, None, "", "test Cancelled"),
+            (PULL_REQUEST, Pending, Some(("title", Green)), "", "test Pending"),
+            (PULL_REQUEST, Cancelled, Some(("test", Green)), "", ""),
+            (PULL_REQUEST, Cancelled, None, "test", ""),
+            (PULL_REQUEST, Green, None, "", ""),
+        ] {
+            let jobs = Vec::from_iter(job.map(|(name, state)| (1, name, state)));
+            let checks = after_skip(event, state, &jobs, ignored);
+            let open = checks.statuses.iter().filter(|status| status.state != Green);
+            let found: String = open.map(|status| format!("{} {:?}", status.name, status.state)).collect();
+            assert_eq!(found, expected, "{event} {state:?} {job:?}");
+            assert_eq!(checks.foreign_names().count(), 0, "a later head does not need a job by its name");
+        }
+    }
+
+    #[test]
+    fn a_skip_does_not_replace_a_cancelled_job_if_the_token_sees_no_runs() {
+        let job = |suite, state, is_skipped| CommitStatus {
+            suite: Some(suite),
+            is_skipped,
+            ..CommitStatus::new("test", state)
+        };
+        let checks = Checks::of(vec![job(1, Cancelled, false), job(2, Green, true)], None, &[]);
+        assert!(checks.statuses.iter().any(|status| status.state == Cancelled));
+    }
+
+    #[test]
+    fn a_run_for_the_target_does_not_replace_the_tests_on_gitea() {
+        let runs = [run(1, "ci.yml", PULL_REQUEST, Red), run(2, "ci.yml", PULL_REQUEST, Green)];
+        let jobs = [(1, "CI / test (pull_request)", Red), (2, "CI / test (pull_request_target)", Green)];
+        assert_eq!(obstacles(&runs, &jobs, ""), "CI / test (pull_request) Red");
     }
 
     #[test]
