@@ -26,7 +26,7 @@ async function offer(t, files, { account, message } = {}) {
   const runner = await startRunner(repository);
   const sha = await repository.push({ "src/a": "" }, { branch: "topic", message });
   const number = await repository.pullRequest("topic");
-  const answer = async () => (await host.comments(number)).find(({ body }) => /waits, because it (has no result|depends)|without a verdict|not merged|Merged as/.test(body))?.body;
+  const answer = async () => (await host.comments(number)).find(({ body }) => /waits, because it (has no result|depends)|without a verdict|cannot tell|not merged|Merged as/.test(body))?.body;
   const job = () => until("Gitea has a job", runner.take);
   return {
     ...{ host, sha, number, runner },
@@ -63,6 +63,14 @@ describe("the results of a landing", { concurrency: 3 }, () => {
       assert.match(await pull.land(), /not merged, because it fails `[ab].yml`/);
     });
   }
+
+  test("workflows of the same name are named as the cause of the wait, and by the check", async (t) => {
+    const text = workflow("CI", "pull_request");
+    const pull = await offer(t, { ".gitea/workflows/a.yml": text, ".gitea/workflows/b.yml": text }, { account: "namesake" });
+    for (const task of await pull.jobs()) await pull.runner.finish(task, true);
+    assert.match(await pull.land(), /cannot tell whether `a.yml` has passed/);
+    assert.match(await pull.check(), /share a name in a.yml, b.yml/);
+  });
 
   test("a run that skips a red job does not make it green on Gitea", async (t) => {
     const title = `  title:\n    runs-on: ubuntu-latest\n    steps: [{ run: "true" }]\n`;

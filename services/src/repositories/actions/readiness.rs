@@ -5,6 +5,7 @@ use std::{
     sync::Arc,
 };
 
+use futures::FutureExt;
 use orc_api::repo_actions::MERGE_REFUSED;
 use orc_domain::{RuleChange, Text};
 use orc_internal::git_host::{
@@ -14,7 +15,10 @@ use orc_workflow::definition::repository::Git;
 
 use super::{Action, Failed, approval::Subject, merge::head_moved, unless_lagging};
 use crate::repositories::{
-    host_ci::checks::{Checks, is_among},
+    host_ci::{
+        checks::{Checks, is_among},
+        namesakes,
+    },
     intake::files::{Source, WorkflowFile},
 };
 
@@ -50,6 +54,10 @@ impl Action<'_> {
             if checks.statuses.iter().all(|status| status.name != name) && !is_among(ignored, &name) {
                 return Err(self.untested(*number, &format!("`{name}`")));
             }
+        }
+        let hidden = self.ci().namesakes(&checks, &proposal.request).boxed().await.map_err(unless_lagging)?;
+        if let Some(file) = hidden.iter().find(|file| !is_among(ignored, file)) {
+            return Err(self.pending(*number, &namesakes::describe(file)));
         }
         // The host reads the workflows of the base or of the tip.
         let mut awaited: Option<Vec<String>> = None;

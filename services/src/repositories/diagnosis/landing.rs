@@ -104,6 +104,25 @@ impl Host<'_> {
         findings.warn("checks", message, fix);
     }
 
+    pub(super) async fn check_names(&self, sha: &str, findings: &mut Findings) {
+        if !self.lands() {
+            return;
+        }
+        match self.ci().possible_namesakes(sha, &self.files.branch).await {
+            Ok(files) if files.is_empty() => {}
+            Ok(files) => findings.warn(
+                "checks",
+                format!(
+                    "workflows or jobs share a name in {}. Gitea keeps one status for jobs of the same name, so a \
+                     landing may have to wait for a person",
+                    files.join(", ")
+                ),
+                "give each workflow and each job its own `name`, or use the token of an owner",
+            ),
+            Err(error) => findings.refused("checks", &error),
+        }
+    }
+
     pub(super) async fn check_merges(&self, findings: &mut Findings) {
         if !self.lands() {
             return;

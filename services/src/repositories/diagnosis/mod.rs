@@ -74,6 +74,7 @@ impl Repositories {
         let host = Host { hosts, remote: &remote, files: &files };
         host.check_tests(&sha, findings).await;
         host.check_results(&sha, findings).await;
+        host.check_names(&sha, findings).await;
         host.check_token(findings).await;
         host.check_merges(findings).await;
         host.check_rules(findings).await;

@@ -3,6 +3,7 @@
 pub(super) mod cause;
 pub(super) mod checks;
 pub(super) mod formalities;
+pub(super) mod namesakes;
 pub(super) mod verdicts;
 
 use futures::future::try_join_all;

@@ -29,6 +29,11 @@ const NAMES_OF_HEAD: [&str; 7] =
 pub struct HostFile {
     /// `None` for an unreadable file.
     on: Option<Value>,
+    /// Empty if the workflow has none.
+    name: String,
+    /// The names of the jobs, with their expressions.
+    jobs: BTreeSet<String>,
+    repeats_job_name: bool,
     secrets: BTreeSet<String>,
     /// Whether a job has a script, or calls another workflow.
     has_scripts: bool,
@@ -71,8 +76,10 @@ impl HostFile {
             return HostFile { secrets, ..HostFile::default() };
         };
         let mut file = HostFile { on: root.get("on").cloned(), ..HostFile::default() };
+        file.name = root["name"].as_str().unwrap_or_default().to_owned();
         file.secrets = secrets_below(&root["env"]);
-        for job in root["jobs"].as_object().into_iter().flat_map(|jobs| jobs.values()) {
+        for (id, job) in root["jobs"].as_object().into_iter().flatten() {
+            file.add_job(job["name"].as_str().unwrap_or(id), &job["strategy"]["matrix"]);
             file.secrets.extend(secrets_below(job));
             file.secrets.extend((job["secrets"] == "inherit").then(|| ALL_SECRETS.to_owned()));
             let steps = job["steps"].as_array().map_or(&[][..], Vec::as_slice);
@@ -86,6 +93,31 @@ impl HostFile {
             file.has_calls |= job["uses"].is_string();
         }
         file
+    }
+
+    fn add_job(&mut self, name: &str, matrix: &Value) {
+        let is_new = self.jobs.insert(name.to_owned());
+        self.repeats_job_name |= if matrix.is_null() { !is_new } else { omits_dimension(name, matrix) };
+    }
+
+    /// Two workflows without a name share it too.
+    pub fn shares_name_with(&self, other: &HostFile) -> bool {
+        self.on.is_some() && other.on.is_some() && self.name == other.name
+    }
+
+    /// Whether a job of each workflow may get the same status on Gitea.
+    pub fn shares_job_with(&self, other: &HostFile) -> bool {
+        let may_become = |name: &str, result: &str| {
+            name.split_once("${{").map_or(name == result, |(start, _)| result.starts_with(start))
+        };
+        let is_shared =
+            |own: &String| other.jobs.iter().any(|job| may_become(own, job) || may_become(job, own));
+        self.shares_name_with(other) && self.jobs.iter().any(is_shared)
+    }
+
+    /// Whether two of its jobs get the same status on Gitea.
+    pub fn repeats_job_name(&self) -> bool {
+        self.repeats_job_name
     }
 
     /// Whether the workflow executes scripts for each commit of a pull request for `target`, or for some of them.
@@ -167,6 +199,20 @@ impl HostFile {
         };
         HostTriggers { is_certain, recurring: EVENTS.into_iter().filter(recurs).collect() }
     }
+}
+
+/// Whether two items of a matrix get the same name. Gitea appends their values only to a name without an expression.
+fn omits_dimension(name: &str, matrix: &Value) -> bool {
+    let is_omitted = |(key, values): (&String, &Value)| {
+        values.as_array().is_some_and(|values| values.len() > 1) && !name.contains(&format!("matrix.{key}"))
+    };
+    // These lists and the whole matrix can tell the items apart in other ways.
+    let is_plain = matrix["include"].is_null()
+        && matrix["exclude"].is_null()
+        && name.matches("matrix").count() == name.matches("matrix.").count()
+        && !name.contains("matrix.*")
+        && !name.contains("strategy.");
+    name.contains("${{") && is_plain && matrix.as_object().into_iter().flatten().any(is_omitted)
 }
 
 fn secrets_below(value: &Value) -> BTreeSet<String> {
@@ -324,6 +370,20 @@ mod tests {
         }
         let file = HostFile::read(format!("on: pull_request\njobs: {{test: {plain}}}").as_bytes());
         assert_eq!(file.exposed_secrets(HeadSource::TrustedFork, "main").len(), 1);
+    }
+
+    #[test]
+    fn jobs_share_a_name_unless_it_has_each_value_of_their_matrix() {
+        for (name, matrix, expected) in [
+            ("Test", "{os: [a, b]}", false),
+            ("On ${{ matrix.os }}", "{os: [a, b], node: [26]}", false),
+            ("On ${{ matrix.os }}", "{os: [a, b], node: [24, 26]}", true),
+            ("${{ matrix.label }}", "{os: [a, b], include: [{os: a, label: A}, {os: b, label: B}]}", false),
+            ("${{ toJSON(matrix) }}", "{os: [a, b]}", false),
+        ] {
+            let text = format!("on: push\njobs: {{a: {{name: '{name}', strategy: {{matrix: {matrix}}}}}}}");
+            assert_eq!(HostFile::read(text.as_bytes()).repeats_job_name(), expected, "{text}");
+        }
     }
 
     #[test]

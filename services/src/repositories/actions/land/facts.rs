@@ -130,6 +130,8 @@ pub(super) struct Known {
     pub(super) checks: BTreeMap<String, Checks>,
     /// The workflows of the target that the pull request has not started on its head.
     pub(super) absent: Option<Vec<HostWorkflow>>,
+    /// The files of the workflows whose jobs may hide each other.
+    pub(super) namesakes: Option<Vec<String>>,
     /// The checks that the host requires.
     pub(super) required: Option<Vec<String>>,
     /// The patterns that the landing's file ignores at the tip, which may be newer than its run.

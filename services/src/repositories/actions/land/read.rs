@@ -109,6 +109,11 @@ impl Landing<'_> {
                     action.ci().absent(&known.checks[head], tip, &request).await.map_err(unless_lagging)?,
                 );
             }
+            Expected::Namesakes => {
+                let request = PullRequest { sha: head.clone(), ..request };
+                let files = action.ci().namesakes(&known.checks[head], &request).boxed().await;
+                known.namesakes = Some(files.map_err(unless_lagging)?);
+            }
             Expected::Required => known.required = Some(hosts.required_checks(remote, target).await?),
             Expected::HidesChecks => known.hides_checks = Some(hosts.hides_checks(remote, head).await?),
             Expected::Waivers => self.facts.known.waivers = Some(self.ignored().await?),

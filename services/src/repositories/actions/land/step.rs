@@ -43,6 +43,7 @@ pub(super) enum Query {
 #[derive(Debug)]
 pub(super) enum Expected {
     Absent,
+    Namesakes,
     Required,
     Waivers,
     HidesChecks,

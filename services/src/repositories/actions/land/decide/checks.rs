@@ -1,7 +1,7 @@
 //! Decides whether the head of a landing has all results that it needs. A commit without statuses looks green, although
 //! its tests may only be late, so time never replaces a result. See decision 116.
 
-use orc_internal::git_host::StatusPlace;
+use orc_internal::git_host::{HostKind, StatusPlace, WorkflowRun};
 
 use super::{
     super::{
@@ -11,7 +11,10 @@ use super::{
     Decider,
 };
 use crate::repositories::{
-    host_ci::checks::{Checks, is_among},
+    host_ci::{
+        checks::{Checks, is_among},
+        namesakes,
+    },
     is_of_agent,
 };
 
@@ -24,6 +27,8 @@ pub(super) enum Missing {
     Earlier(String),
     /// The file of a workflow of the host.
     Workflow(String),
+    /// The file of a workflow whose results the token cannot tell from others.
+    Namesake(String),
     /// A check or a workflow that an earlier head has failed.
     Repair(String),
     AnyResult,
@@ -50,7 +55,13 @@ impl Decider<'_> {
         missing.extend(names.filter(|name| lacks(name)).map(|name| Missing::Earlier(name.to_owned())));
         let absent = need(known.absent.as_ref(), ask(Expected::Absent))?;
         let awaited = absent.iter().filter(|workflow| checks.awaits(workflow, &earlier));
-        missing.extend(awaited.map(|workflow| Missing::Workflow(workflow.file.clone())));
+        // Such a run has a workflow's name in place of its file, and may be the awaited one.
+        let is_unassigned = |run: &WorkflowRun| !run.file.ends_with(".yml") && !run.file.ends_with(".yaml");
+        let may_be_hidden = facts.host == HostKind::Gitea && checks.runs().iter().any(is_unassigned);
+        let kind = if may_be_hidden { Missing::Namesake } else { Missing::Workflow };
+        let hidden = need(known.namesakes.as_ref(), ask(Expected::Namesakes))?;
+        missing.extend(hidden.iter().cloned().map(Missing::Namesake));
+        missing.extend(awaited.map(|workflow| kind(workflow.file.clone())));
         if let Some(reviewed) = self.ledger.heads.first() {
             let unlisted = checks.unlisted_since(facts.checks(reviewed)?, absent);
             missing.extend(unlisted.map(|file| Missing::Workflow(file.to_owned())));
@@ -141,6 +152,7 @@ impl Missing {
             | Missing::Required(name)
             | Missing::Earlier(name)
             | Missing::Repair(name)
+            | Missing::Namesake(name)
             | Missing::Workflow(name) => Some(name),
             Missing::AnyResult | Missing::AnyPass => None,
         }
@@ -161,6 +173,7 @@ impl Missing {
                 "it has no result of `{name}` yet. The host does not start a workflow for a commit whose message has \
                  a mark such as [skip ci], or that removes its file. {waiver}"
             ),
+            Missing::Namesake(name) => namesakes::describe(name),
             Missing::Repair(name) => format!(
                 "it has no result of `{name}` yet, which an earlier commit has failed. If the newer commits do not start \
                  it, run it again on that commit, or push a fix. {waiver}"

@@ -57,6 +57,7 @@ impl<'a> Decider<'a> {
         match self.missing_result(is_current)? {
             // The workflow may be newer than the head, or a conflict may keep it from starting.
             Some(Missing::Workflow(_)) if !is_current => return self.update(false),
+            Some(missing @ Missing::Namesake(_)) => return Ok(self.leave(missing.describe(&facts.target))),
             Some(missing @ Missing::AnyPass) => {
                 return Ok(Act::Wait(missing.describe(&facts.target), WaitsOn::Writer));
             }

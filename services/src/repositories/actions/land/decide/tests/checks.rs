@@ -75,6 +75,31 @@ fn a_workflow_is_expected_if_each_head_starts_it_or_if_its_event_recurs() {
 }
 
 #[test]
+fn a_workflow_whose_result_may_be_hidden_waits_for_a_person() {
+    let unassigned = |case: &mut Case| {
+        let runs = vec![run(1, "CI", "pull_request", SentState::Green)];
+        let checks = Checks::of(vec![CommitStatus::new(CI, SentState::Green)], Some(runs), &[]);
+        case.facts.known.checks.insert(HEAD.into(), checks);
+        case.set_workflow("pull_request");
+    };
+    let waive = |case: &mut Case| {
+        (case.facts.known.namesakes, case.facts.patterns.ignore) =
+            (Some(vec!["b.yml".into()]), vec!["b.yml".into()]);
+    };
+    check(
+        approved,
+        &[
+            (
+                |case| case.facts.known.namesakes = Some(vec!["b.yml".into()]),
+                "Queued: Wait(…whether `b.yml` has passed",
+            ),
+            (unassigned, "Queued: Wait(…whether `ci.yml` has passed"),
+            (waive, "Queued: Merge"),
+        ],
+    );
+}
+
+#[test]
 fn a_workflow_that_the_target_lacks_must_also_test_the_merge() {
     let mut case = approved();
     case.updated();

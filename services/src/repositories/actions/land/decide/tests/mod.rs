@@ -93,6 +93,7 @@ fn quiet_host() -> Known {
         talk: Some(Ok(talk(Vec::new(), &[], &[]))),
         authors: Some(()),
         absent: Some(Vec::new()),
+        namesakes: Some(Vec::new()),
         required: Some(Vec::new()),
         waivers: Some(Vec::new()),
         hides_checks: Some(false),
