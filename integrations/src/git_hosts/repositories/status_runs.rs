@@ -33,8 +33,14 @@ impl Repository<'_> {
         let Some(workflows) = self.list_of_actions("workflows", &[], "workflows").await? else {
             return Ok(None);
         };
-        let listed =
+        let mut listed =
             self.listed_statuses(sha, None).await.map_err(|failure| self.explain(Need::Code, failure))?;
+        for job in overtaken(&listed) {
+            let task = self.newest_task(job.suite.unwrap_or_default(), Some(&job.name)).await?;
+            if task["status"] == "skipped" {
+                listed.retain(|(.., other)| other.suite != job.suite || other.name != job.name);
+            }
+        }
         let mut files = Files::new();
         for (.., job) in &listed {
             let Some(number) = job.suite else { continue };
@@ -77,21 +83,51 @@ impl Repository<'_> {
 
     /// `None` until a runner has taken one of the run's jobs.
     async fn file_of_run(&self, number: u64) -> Result<Option<String>, HostError> {
+        Ok(self.newest_task(number, None).await?["workflow_id"].as_str().map(str::to_owned))
+    }
+
+    /// The last attempt of any job of the run `number`, or of the job with this `status`. Null if there is none.
+    async fn newest_task(&self, number: u64, status: Option<&str>) -> Result<Value, HostError> {
         for page in 1..=TASK_PAGES_MAX {
             let page = page.to_string();
             let answer =
                 unless_hidden(self.get(&["actions", "tasks"], &[("limit", "50"), ("page", &page)]).await);
             let answer = answer.map_err(|failure| self.explain(Need::Code, failure))?;
             let tasks = items(&answer["workflow_runs"]);
-            if let Some(task) = tasks.iter().find(|task| task["run_number"] == number) {
-                return Ok(task["workflow_id"].as_str().map(str::to_owned));
+            if let Some(task) =
+                tasks.iter().find(|task| task["run_number"] == number && is_task_of(task, status))
+            {
+                return Ok(task.clone());
             }
             if tasks.is_empty() {
                 break;
             }
         }
-        Ok(None)
+        Ok(Value::Null)
     }
+}
+
+fn is_task_of(task: &Value, status: Option<&str>) -> bool {
+    let Some(status) = status else { return true };
+    let without_event = status.rsplit_once(" (").map_or(status, |(start, _)| start);
+    task["name"].as_str().is_some_and(|name| without_event.ends_with(&format!("/ {name}")))
+}
+
+/// The pending jobs that another run has skipped meanwhile. If their own run skips them too, Gitea writes no status.
+fn overtaken(listed: &[Listed]) -> Vec<CommitStatus> {
+    let mut found = Vec::new();
+    for (id, _, job) in
+        listed.iter().filter(|(.., job)| job.state == SentState::Pending && job.suite.is_some())
+    {
+        let later: Vec<&Listed> =
+            listed.iter().filter(|(other_id, _, other)| other_id > id && other.name == job.name).collect();
+        if later.iter().any(|(.., other)| other.is_skipped)
+            && later.iter().all(|(.., other)| other.suite != job.suite)
+        {
+            found.push(job.clone());
+        }
+    }
+    found
 }
 
 /// The last status of each job. A run that has skipped the job replaces no other, and neither does the run of another
@@ -156,5 +192,22 @@ mod tests {
         let found =
             last_results(listed.collect(), &Files::new()).into_iter().map(|job| (job.suite, job.state));
         assert_eq!(Vec::from_iter(found), [(Some(2), Green), (Some(1), Red)]);
+    }
+
+    #[test]
+    fn a_pending_job_is_looked_up_if_another_run_has_skipped_it() {
+        for (suite, is_skipped, count) in [(2, true, 1), (2, false, 0), (1, true, 0)] {
+            let first = CommitStatus { suite: Some(1), ..CommitStatus::new("test", Pending) };
+            let second = CommitStatus { suite: Some(suite), is_skipped, ..CommitStatus::new("test", Green) };
+            assert_eq!(
+                overtaken(&[(1, None, first), (2, None, second)]).len(),
+                count,
+                "{suite} {is_skipped}"
+            );
+        }
+        let task = serde_json::json!({"name": "test"});
+        assert!(
+            is_task_of(&task, Some("CI / test (push)")) && !is_task_of(&task, Some("CI / test (a) (push)"))
+        );
     }
 }
