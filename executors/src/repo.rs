@@ -10,7 +10,7 @@ use orc_api::repo_actions::{
 };
 use orc_api::{Change, ErrorBody, LogStream, abilities::REPO_ONTO, codes};
 use orc_client::{Client, TaskCtx, TaskError, Worker};
-use orc_internal::commit_order::CommitOrder;
+use orc_internal::{commit_order::CommitOrder, skip_marks::disarm};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -49,7 +49,7 @@ async fn handle(ctx: TaskCtx, payload: Value) -> Result<Value, TaskError> {
             is_merge: false,
             author: ctx.alive_while(Box::pin(author(&ctx, client, &request))).await?,
             seconds: ctx.setup().and_then(|setup| setup.requested_at).unwrap_or_default().0 / 1000,
-            message: payload["title"].as_str().unwrap_or_default().to_owned(),
+            message: disarm(payload["title"].as_str().unwrap_or_default()),
             ..CommitOrder::default()
         };
         request = ctx.alive_while(Box::pin(fulfil(&ctx, client, &payload, &order))).await?;

@@ -18,6 +18,7 @@ pub mod pod;
 pub mod redaction;
 pub mod shown_status;
 pub mod sign_in;
+pub mod skip_marks;
 pub mod submodules;
 pub mod toolchains;
 pub mod transcript;

@@ -121,6 +121,17 @@ describe("the results of a landing", { concurrency: 3 }, () => {
     assert.match(await pull.land(), /no result of `ci.yml` yet/);
   });
 
+  test("a title and an answer do not turn off the tests of the default branch", async (t) => {
+    const host = await connect(t, cluster, { ".orc/land.yaml": LAND.replace("with: {", `with: { method: squash, title: "Fix [skip ci]",`) });
+    const pull = await propose(host, "echo > fix; echo '[skip actions]'");
+    const head = await pull.head();
+    await host.setStatus(head, "success");
+    await pull.approve(head);
+    await pull.merged();
+    assert.match(await host.git("log", "-1", "--format=%B", "main"), /Fix \[\u2060skip ci/);
+    assert.match((await host.pull(pull.number)).body, /\[\u2060skip actions/);
+  });
+
   test("the secrets of a workflow for reviews or new branches are found", async (t) => {
     const events = ["create", "pull_request_review", "pull_request_review_comment"];
     const pull = await offer(t, Object.fromEntries(events.map((event) => [`.gitea/workflows/${event}.yml`, workflow(event, event, WITH_SECRET)])));

@@ -1,6 +1,9 @@
 //! `repo.pull_request`: pushes a worker's commit to the run's own branch, and opens or updates its pull request.
 
-use orc_internal::git_host::{Draft, Push};
+use orc_internal::{
+    git_host::{Draft, Push},
+    skip_marks::disarm,
+};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
@@ -35,7 +38,7 @@ impl Action<'_> {
         let (mut change, branch, base) = (Value::from(change), self.branch(branch).await?, self.target()?);
         self.check_change_base(change["base"].as_str().unwrap_or_default(), base).await?;
         let title: String =
-            title.trim().lines().next().unwrap_or_default().chars().take(TITLE_CHARS_MAX).collect();
+            disarm(&title).trim().lines().next().unwrap_or_default().chars().take(TITLE_CHARS_MAX).collect();
         if title.is_empty() {
             return Err(Failed::invalid("the `title` of a pull request must not be empty"));
         }
@@ -57,7 +60,7 @@ impl Action<'_> {
                 .push(&self.remote, Push { branch: &branch, old: head.as_deref(), new: &sha, pack })
                 .await?;
         }
-        let body = marked(&body, &marker(&sha));
+        let body = marked(&disarm(&body), &marker(&sha));
         let draft = Draft { number, branch: &branch, base, title: &title, body: &body };
         let (number, url) = self.hosts.propose(&self.remote, draft).await?;
         change["commit"] = json!(sha);

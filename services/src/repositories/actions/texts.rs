@@ -1,11 +1,10 @@
 //! Prepares the texts that the token's account publishes. A stranger's issue or pull request can dictate them.
 
+use orc_internal::skip_marks::{JOINER, disarm};
 use serde_json::{Map, Value};
 
 use crate::render::masks::RunMasks;
 
-/// Invisible, but a host does not recognize a word that has it.
-pub(super) const JOINER: char = '\u{2060}';
 /// The defaults of Gitea, GitHub and GitLab.
 const KEYWORDS: &str = "close closes closed closing fix fixes fixed fixing resolve resolves resolved resolving \
                         implement implements implemented implementing reopen reopens reopened";
@@ -31,9 +30,10 @@ pub(super) fn defused(text: &str) -> String {
     text.replace("<!-- orc", "&lt;!-- orc")
 }
 
-/// The result also closes no issue, and has no mention outside backticks. People copy the code between those.
+/// The result also closes no issue, skips no tests, and has no mention outside backticks. People copy the code between
+/// those.
 pub(in crate::repositories) fn inert(text: &str) -> String {
-    let text = defused(text.trim());
+    let text = disarm(&defused(text.trim()));
     let (mut result, mut rest, mut is_code) = (String::new(), text.as_str(), false);
     for piece in text.split_inclusive(|letter: char| !letter.is_ascii_alphanumeric()) {
         let word = piece.trim_end_matches(|letter: char| !letter.is_ascii_alphanumeric());
@@ -75,6 +75,7 @@ mod tests {
     fn a_text_closes_no_issue_and_mentions_no_account() {
         for expected in [
             "F~ixes #7, **c~loses**: a/b#8 and r~esolved issue https://host.test/a/b/-/issues/9",
+            "Done [~skip ci]",
             "é f~ix:#7, prefix #8, fixed the bug #9",
             "@~all (@~ann) ann@host.test `@property`\n```\n@cache\n```\n` @~bot",
         ] {

@@ -4,6 +4,7 @@ use orc_domain::{GitEvent, Role};
 use orc_internal::{
     git_host::{HostError, Proposal, QueueRequest},
     json_text,
+    skip_marks::disarm,
 };
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
@@ -172,10 +173,10 @@ impl Action<'_> {
         let trigger = self.runs.last().and_then(|top| top.origin.trigger.as_ref());
         let trigger: Value =
             trigger.and_then(|text| json_text::parse_stored(text.as_str()).ok()).unwrap_or_default();
-        let of_issue = trigger["issue"]["title"].as_str().map(|title| inert(&without_skip_mark(title)));
+        let of_issue = trigger["issue"]["title"].as_str().map(inert);
         let line =
             [given, of_issue.as_deref()].into_iter().flatten().find_map(|title| title.trim().lines().next());
-        line.unwrap_or(TITLE_DEFAULT).chars().take(TITLE_CHARS_MAX).collect()
+        disarm(line.unwrap_or(TITLE_DEFAULT)).chars().take(TITLE_CHARS_MAX).collect()
     }
 }
 
@@ -245,28 +246,5 @@ impl Landing<'_> {
         self.ledger = Ledger { heads: vec![commit], ..Ledger::default() };
         self.facts.has_lost_note = self.note.is_some();
         Ok(())
-    }
-}
-
-/// The title of a stranger's issue becomes the message of a commit, where `[skip ci]` would turn tests off.
-fn without_skip_mark(title: &str) -> String {
-    let lower = title.to_lowercase();
-    let has_mark = ["[skip", "skip]", "[no ci]"].into_iter().any(|part| lower.contains(part));
-    if has_mark { title.replace('[', "(").replace(']', ")") } else { title.to_owned() }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_title_of_an_issue_skips_no_tests() {
-        for (title, expected) in [
-            ("Fix [Skip CI]", "Fix (Skip CI)"),
-            ("[ci skip] Fix", "(ci skip) Fix"),
-            ("[ui] Skip", "[ui] Skip"),
-        ] {
-            assert_eq!(without_skip_mark(title), expected);
-        }
     }
 }

@@ -4,7 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use orc_domain::{Advice, WorkItem};
-use orc_internal::git_host::{Comment, HostError, LineComment, PullRequest, Review, ReviewVerdict, Thread};
+use orc_internal::{
+    git_host::{Comment, HostError, LineComment, PullRequest, Review, ReviewVerdict, Thread},
+    skip_marks::JOINER,
+};
 use sha2::{Digest, Sha256};
 
 use super::{
@@ -12,7 +15,6 @@ use super::{
         Action,
         readiness::in_force,
         review::{BLOCKING, COMMIT_START},
-        texts::JOINER,
     },
     ledger::{Ledger, STATE_START},
 };
