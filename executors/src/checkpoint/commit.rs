@@ -4,10 +4,11 @@
 //! So are submodules, because another worker may lack the credentials for them.
 
 use std::collections::{BTreeSet, HashSet};
-use std::fs::File;
+use std::fs::{File, Permissions};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::{self, BufRead, BufReader, BufWriter, ErrorKind, Seek, Write};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -45,6 +46,8 @@ pub(crate) struct Origin {
     digest: String,
     /// Restored files get this time, so that build tools see them as older than all later work.
     time: SystemTime,
+    /// The bits for reading and writing that the first worker's umask gave to the files. An older checkpoint has none.
+    access: Option<u32>,
 }
 
 /// The files that a checkpoint leaves out: those of `origin`, except the `outdated` paths.
@@ -66,6 +69,7 @@ pub(super) struct Stamps {
     records: File,
     digest: String,
     last_change: SystemTime,
+    access: Option<u32>,
 }
 
 impl Origin {
@@ -76,7 +80,7 @@ impl Origin {
     }
 
     pub(super) fn new(order: Value, head: String) -> Self {
-        Self { order, head, merge: None, digest: String::new(), time: SystemTime::UNIX_EPOCH }
+        Self { order, head, merge: None, digest: String::new(), time: SystemTime::UNIX_EPOCH, access: None }
     }
 
     /// Stamps a checkout that no step has seen yet. `names` lists the commit's files.
@@ -84,7 +88,8 @@ impl Origin {
         let (root, names, scratch) = (File::open(root)?, names.try_clone()?, private.to_owned());
         let listed = until_dropped(move |is_cancelled| {
             let stamps = self.stamps_of(&root, &names, &scratch, is_cancelled)?;
-            (self.digest, self.time) = (stamps.digest.clone(), stamps.last_change);
+            (self.digest, self.time, self.access) =
+                (stamps.digest.clone(), stamps.last_change, stamps.access);
             Ok((self, stamps))
         });
         let (origin, stamps) = listed.await?;
@@ -124,20 +129,21 @@ impl Origin {
         is_cancelled: &dyn Fn() -> bool,
     ) -> io::Result<Stamps> {
         let mut records = BufWriter::new(tempfile::tempfile_in(scratch)?);
-        let (mut hash, mut last_change) = (Sha256::new(), SystemTime::UNIX_EPOCH);
+        let (mut hash, mut last_change, mut access) = (Sha256::new(), SystemTime::UNIX_EPOCH, None);
         self.for_each_file(root, names, |path, entry| {
             if is_cancelled() {
                 return Err(ErrorKind::BrokenPipe.into());
             }
             if !is_pack(path) {
                 hash.update(record(entry.bytes, path));
+                access = Some(entry.mode & 0o666);
             }
             last_change = last_change.max(entry.changed_at);
             write_record(&mut records, stamp(path, entry), path)
         })?;
         let mut records = records.into_inner()?;
         records.rewind()?;
-        Ok(Stamps { records, digest: hex::encode(hash.finalize()), last_change })
+        Ok(Stamps { records, digest: hex::encode(hash.finalize()), last_change, access })
     }
 
     /// Visits the files of a fresh checkout that any later checkout has too.
@@ -234,13 +240,18 @@ impl Omitted {
         }
         let outdated: BTreeSet<&Path> = entries(&self.outdated).map(as_path).collect();
         let (has_own_packs, root) = (outdated.iter().any(|path| is_pack(path)), open_root(folder)?);
-        self.origin.for_each_file(&repeated, &checkout.names, |path, _| {
+        self.origin.for_each_file(&repeated, &checkout.names, |path, entry| {
             if outdated.contains(path) || (has_own_packs && is_pack(path)) {
                 return Ok(());
             }
             let (parent, name) = folder_and_name(path)?;
             let source = checkout.folder.path().join(path);
-            File::open(&source)?.set_modified(self.origin.time)?;
+            let file = File::open(&source)?;
+            file.set_modified(self.origin.time)?;
+            if let Some(access) = self.origin.access.filter(|_| !is_pack(path)) {
+                let executable = if entry.mode & 0o100 == 0 { 0 } else { (access & 0o444) >> 2 };
+                file.set_permissions(Permissions::from_mode((access & 0o666) | executable))?;
+            }
             Ok(renameat(CWD, &source, open_below(root.try_clone()?, parent, true)?, name)?)
         })?;
         stamps_of(&root)

@@ -193,6 +193,17 @@ async fn the_commit_supplies_only_untouched_files_also_after_a_move() {
 }
 
 #[tokio::test]
+async fn the_files_of_the_commit_keep_their_modes_under_another_umask() {
+    let (parent, mut store) = (tempfile::tempdir().unwrap(), Store::default());
+    let old = checked_out(parent.path(), json!({})).await;
+    store.save(&old, true);
+    let (new, checkout) = (folder(parent.path(), "new"), repeated(parent.path()));
+    shell(checkout.folder.path(), "chmod 400 top a/x");
+    store.restore(&new, Some(checkout)).await.unwrap();
+    assert_eq!(shell(&new.root, DESCRIBE), shell(&old.root, DESCRIBE));
+}
+
+#[tokio::test]
 async fn a_folder_is_not_rebuilt_on_another_commit_or_by_an_older_worker() {
     let (parent, mut store) = (tempfile::tempdir().unwrap(), Store::default());
     store.save(&checked_out(parent.path(), json!({})).await, true);
