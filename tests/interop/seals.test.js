@@ -345,6 +345,19 @@ describe("a sealed job", { concurrency: 3 }, () => {
     await team.assertEnds(await moved(team, steps), "completed");
   });
 
+  test("does not need a cache whose folder it has replaced", async (t) => {
+    const team = await startTeam(t);
+    const steps = [
+      { workdir: "web", cache: { key: "deps", paths: ["deps"] }, run: "mkdir deps; echo 1 >deps/lib; sleep 0.1" },
+      { run: "mv web v1; ln -s v1 web" },
+      ASK,
+      { run: "test -L web; grep 1 web/deps/lib" },
+    ];
+    const between = async () => team.orc("cache", "delete", (await team.cluster.call("GET", "/caches")).items[0].workflow, "--yes");
+
+    await team.assertEnds(await moved(team, steps, { files: { "web/page": "" }, between }), "completed");
+  });
+
   test("has no verdict if its cache is gone, and a retry begins anew", async (t) => {
     const team = await startTeam(t);
     const install = { id: "install", cache: { key: "deps", paths: ["deps"] }, run: "mkdir -p deps; echo 1 >deps/lib; sleep 0.1" };

@@ -85,6 +85,8 @@ pub(super) struct CachedFiles {
     caches: Vec<(CacheOrigin, Vec<u8>)>,
     /// The cache and the stamp of each entry that the listing has not found untouched.
     unseen: HashMap<(Area, PathBuf), (usize, u64)>,
+    /// The caches that supply an entry.
+    needed: BTreeSet<usize>,
 }
 
 impl CachedFiles {
@@ -124,10 +126,15 @@ impl CachedFiles {
             return false;
         }
         let key = (area, path.to_owned());
-        self.unseen.get(&key).is_some_and(|(_, known)| *known == stamp(entry))
-            && self.unseen.remove(&key).is_some()
+        let Some(&(cache, _)) = self.unseen.get(&key).filter(|(_, known)| *known == stamp(entry)) else {
+            return false;
+        };
+        self.unseen.remove(&key);
+        self.needed.insert(cache);
+        true
     }
 
+    /// Leaves out a cache that supplies nothing, because even its folder may be gone.
     pub(super) fn omitted(self) -> Vec<OmittedCache> {
         let omitted = |(index, (origin, times)): (usize, (CacheOrigin, Vec<u8>))| {
             let own = self.unseen.iter().filter(|(_, (cache, _))| *cache == index);
@@ -135,7 +142,7 @@ impl CachedFiles {
             let outdated = Vec::from_iter(BTreeSet::from_iter(paths.map(|path| path.as_os_str().as_bytes())));
             OmittedCache { outdated: outdated.join(&0_u8), origin, times }
         };
-        self.caches.iter().cloned().enumerate().map(omitted).collect()
+        self.needed.iter().map(|&index| (index, self.caches[index].clone())).map(omitted).collect()
     }
 }
 
