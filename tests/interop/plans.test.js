@@ -66,6 +66,21 @@ describe("plans", { concurrency: true }, () => {
     await site.lands((await tasksOf(site, "Case"))[0].number);
   });
 
+  test("a task that is transferred to another repository is dropped", async () => {
+    const shared = await connect("github", "hub/moved");
+    const { double, repository } = shared.site.host;
+    const [, task] = await propose(shared, "Moved", planOf("Moved", "a"));
+    let view;
+    double.intercept = async (request, handle) => {
+      if (request.path.startsWith("/repositories/9/")) return { status: 200, body: { ...view, number: 7, repository_url: `${double.url}/repos/hub/other` } };
+      if (!request.path.endsWith(`/issues/${task}`)) return handle(request);
+      view = (await handle(request)).body ?? view;
+      return { status: 301, headers: { location: `${double.url}/repositories/9/issues/7` }, body: {} };
+    };
+    await double.deliverIssue(repository.tracker.find(task), "transferred");
+    await shared.site.reaches(task, "dropped");
+  });
+
   describe("changes after the proposal", { concurrency: true }, () => {
     const shared = {};
     before(async () => Object.assign(shared, await connect("github", "hub/changes")));

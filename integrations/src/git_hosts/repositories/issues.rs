@@ -54,11 +54,29 @@ pub(super) enum EventKind {
 
 impl Repository<'_> {
     pub(super) async fn issue(&self, number: u64) -> Result<Option<Issue>, HostError> {
-        match self.get(&["issues", &number.to_string()], &[]).await {
-            Ok(issue) => self.well_formed(self.read_issue(&issue)),
-            Err(Failure::Denied { status: StatusCode::NOT_FOUND | StatusCode::GONE, .. }) => Ok(None),
-            Err(failure) => Err(self.explain(Need::Issues, failure)),
+        let issue = match self.get(&["issues", &number.to_string()], &[]).await {
+            Ok(issue) => issue,
+            Err(Failure::Denied { status: StatusCode::NOT_FOUND | StatusCode::GONE, .. }) => return Ok(None),
+            Err(failure) => return Err(self.explain(Need::Issues, failure)),
+        };
+        if self.is_transferred(&issue).await.map_err(|failure| self.explain(Need::Issues, failure))? {
+            return Ok(None);
         }
+        self.well_formed(self.read_issue(&issue))
+    }
+
+    /// GitHub redirects to a transferred issue, which has a new number in another repository. The answer has another
+    /// name also if this repository was renamed.
+    async fn is_transferred(&self, issue: &Value) -> Result<bool, Failure> {
+        let Some((_, home)) = issue["repository_url"].as_str().and_then(|url| url.split_once("/repos/"))
+        else {
+            return Ok(false);
+        };
+        if home.eq_ignore_ascii_case(&self.remote.path) {
+            return Ok(false);
+        }
+        let own = self.get(&[], &[]).await?;
+        Ok(own["full_name"].as_str().is_some_and(|name| !name.eq_ignore_ascii_case(home)))
     }
 
     fn read_issue(&self, answer: &Value) -> Result<Option<Issue>, Malformed> {
