@@ -150,6 +150,14 @@ describe("plans", { concurrency: true }, () => {
       await site.shows(parent, /All tasks have landed\./);
     });
 
+    test("the agent of a task gets the planner's text without escapes", async () => {
+      const { site, agent } = shared;
+      const body = "Install @types/node, return Vec<Item>, and add `<!-- prettier-ignore -->`.";
+      const [parent] = await propose(shared, "Exact", { text: JSON.stringify({ tasks: [{ id: "a", title: "Exact a", body }] }) });
+      await site.orders(parent, "approve", /is approved/);
+      assert.ok((await agent.round("Exact a")).prompt.includes(body));
+    });
+
     test("a planner gets the order of its tasks, and their texts as it has written them", async () => {
       const { site, agent } = shared;
       const [parent] = await propose(shared, "Again", planOf("Again", "a", "b<a"), planOf("Again", "a", "b<a"));

@@ -1,7 +1,10 @@
 //! Builds `trigger.issue.text`, a prompt that has no comment of a stranger.
 
 use orc_domain::{BlockerState, WorkItem, WorkOutcome};
-use orc_internal::git_host::{Comment, GitHosts, HostError, Issue, Remote, Thread};
+use orc_internal::{
+    git_host::{Comment, GitHosts, HostError, Issue, Remote, Thread},
+    skip_marks::JOINER,
+};
 
 use crate::{
     replica::Cluster,
@@ -62,7 +65,8 @@ pub(super) async fn for_work(
         }
     }
     parts.extend(answers.iter().map(|answer| cut(answer, ANSWERS_BYTES_MAX / answers.len())));
-    Ok(parts.join("\n\n"))
+    // The texts that `orc` has published have these invisible characters, which an agent would copy into its code.
+    Ok(parts.join("\n\n").replace(JOINER, ""))
 }
 
 /// The title, the body, and the newest comments of users with write access. With `has_answers`, the earlier answers of
