@@ -158,6 +158,28 @@ describe("plans", { concurrency: true }, () => {
       assert.ok((await agent.round("Exact a")).prompt.includes(body));
     });
 
+    test("a planner that repeats a cut text shortens no task", async () => {
+      const { site, agent } = shared;
+      const answer = (body) => ({ text: JSON.stringify({ tasks: ["a", "b"].map((id) => ({ id, title: `Long ${id}`, body })) }) });
+      const second = Promise.withResolvers();
+      const [parent] = await propose(shared, "Long", answer(`${"word ".repeat(3600)}end`), second.promise);
+      await site.say(parent, "ann", "/orc Think again");
+      second.resolve(answer((await agent.round("Long", 2)).prompt.match(/: Long a\n(.*\n\[cut])/)[1]));
+      await site.shows(parent, /The plan needs an approval/, 2);
+      for (const { body } of await tasksOf(site, "Long")) assert.ok(body.includes("word end"), body.slice(-80));
+    });
+
+    test("the tasks follow a requirement that has got another branch", async () => {
+      const { site } = shared;
+      site.host.push({ old: "" }, "release-1");
+      const [parent] = await propose(shared, "Backport", planOf("Backport", "a"), planOf("Backport", "a"));
+      await site.orders(parent, "stop", /@ann The work is stopped/);
+      site.edit(parent, "Branch: release-1");
+      await site.orders(parent, "retry", /@ann The work goes on/);
+      await site.shows(parent, /The plan needs an approval/, 2);
+      assert.match((await tasksOf(site, "Backport"))[0].body, /^Branch: `release-1`/);
+    });
+
     test("a planner gets the order of its tasks, and their texts as it has written them", async () => {
       const { site, agent } = shared;
       const [parent] = await propose(shared, "Again", planOf("Again", "a", "b<a"), planOf("Again", "a", "b<a"));

@@ -1,7 +1,10 @@
 //! Describes a plan as it stands in the tracker, for its planner. People may have edited, closed or stopped its tasks.
 
 use orc_domain::{IssueId, Plan, State, Vouch, WorkItem, WorkKey};
-use orc_internal::git_host::{GitHosts, Remote};
+use orc_internal::{
+    git_host::{GitHosts, Remote},
+    skip_marks::JOINER,
+};
 
 use super::{
     issue_facts::{self, BLOCKED_BY, PART_OF},
@@ -14,6 +17,8 @@ use crate::{
 
 pub(in crate::repositories) const START: &str = "The tracker has these tasks of the plan.";
 const TEXTS_BYTES_MAX: usize = 32_000;
+/// How `cut` ends a text.
+const CUT: &str = "[cut]";
 
 /// The row of a plan's task.
 pub(in crate::repositories) fn task_item<'s>(
@@ -49,7 +54,8 @@ pub(in crate::repositories) async fn describe(
     let rows = cluster.inspect(move |state: &State| tasks_of(state, &key, &own)).await?;
     let mut text = format!(
         "{START} Answer with the whole plan. Keep the id of each task that stays, and its text unless it must change. A task \
-         that has landed, is dropped or has a run does not change any more."
+         that has landed, is dropped or has a run does not change any more. A text that ends with {CUT} is longer in the \
+         tracker, and stays whole if you repeat it as it is."
     );
     for (task, (item, standing)) in plan.tasks.iter().zip(rows).filter_map(|(task, row)| Some((task, row?))) {
         let Some(id) = item.key.issue() else { continue };
@@ -64,17 +70,17 @@ pub(in crate::repositories) async fn describe(
         if remote.linear.is_some() && !is_approved && item.ticket.vouch != Vouch::Digest(digest) {
             continue;
         }
-        text.push_str(&format!(": {}", issue.title));
+        text.push_str(&format!(": {}", issue.title.replace(JOINER, "")));
         if issue.open {
             let body = planners_text(&issue.body, parent, &task.after);
-            text.push_str(&format!("\n{}", cut(body.trim(), TEXTS_BYTES_MAX / plan.tasks.len())));
+            text.push_str(&format!("\n{}", cut(&body, TEXTS_BYTES_MAX / plan.tasks.len())));
         }
     }
     Ok(text)
 }
 
-/// Leaves out the lines that `orc` has added. A planner that repeated them would change the task.
-fn planners_text(body: &str, parent: &WorkKey, after: &[u64]) -> String {
+/// Leaves out the lines and characters that `orc` has added. A planner that repeated them would change the task.
+pub(in crate::repositories) fn planners_text(body: &str, parent: &WorkKey, after: &[u64]) -> String {
     let mut own = Vec::new();
     if let Some(id) = parent.issue() {
         own.push(format!("{PART_OF} {id}"));
@@ -83,6 +89,44 @@ fn planners_text(body: &str, parent: &WorkKey, after: &[u64]) -> String {
         }
     }
     let is_own = |line: &str| line.starts_with("Branch: `") || own.iter().any(|own| own == line.trim_end());
-    let lines = body.split("\n<!-- orc").next().unwrap_or_default().lines();
-    lines.skip_while(|line| line.trim().is_empty() || is_own(line)).collect::<Vec<&str>>().join("\n")
+    // A person who adds to a task writes below its marker.
+    let lines =
+        body.lines().filter(|line| !(line.starts_with("<!-- orc") && line.trim_end().ends_with("-->")));
+    let kept: Vec<&str> = lines.skip_while(|line| line.trim().is_empty() || is_own(line)).collect();
+    kept.join("\n").trim().replace(JOINER, "")
+}
+
+/// Whether the planner has answered what [`describe`] shows of the text `whole`.
+pub(in crate::repositories) fn is_repetition(answer: &str, whole: &str) -> bool {
+    let answer = answer.trim();
+    answer == whole || answer.strip_suffix(CUT).is_some_and(|start| whole.starts_with(start.trim_end()))
+}
+
+#[cfg(test)]
+mod tests {
+    use orc_domain::WorkSubject;
+
+    use super::*;
+
+    #[test]
+    fn a_planner_gets_the_text_below_the_marker() {
+        let subject = WorkSubject::Issue(IssueId { team: None, number: 1 });
+        let parent = WorkKey { repo: "shop".into(), subject, file: "plan.yaml".into() };
+        let body =
+            format!("Part of #1\r\n\r\nUse @{JOINER}cache.\r\n<!-- orc:task 1 a -->\r\nKeep the API.\r\n");
+        assert_eq!(planners_text(&body, &parent, &[]), "Use @cache.\nKeep the API.");
+    }
+
+    #[test]
+    fn a_cut_text_that_is_repeated_changes_no_task() {
+        let whole = "Write it, and test it.";
+        for (answer, expected) in [
+            (whole, true),
+            (cut(whole, 10).as_str(), true),
+            ("Write it,", false),
+            ("Erase it,\n[cut]", false),
+        ] {
+            assert_eq!(is_repetition(answer, whole), expected, "{answer}");
+        }
+    }
 }

@@ -18,7 +18,7 @@ const BODY_BYTES_MAX: usize = 20_000;
 
 pub(super) struct Draft(pub(super) Vec<DraftTask>);
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 pub(super) struct DraftTask {
     pub(super) id: String,
     pub(super) title: String,

@@ -20,7 +20,10 @@ use super::{
 };
 use crate::repositories::{
     RESTORE_KEY,
-    work::issue_facts::{self, BLOCKED_BY, PART_OF},
+    work::{
+        issue_facts::{self, BLOCKED_BY, PART_OF},
+        plan_text,
+    },
 };
 
 /// For this long after the time limit of a request, a tracker may still execute it.
@@ -49,9 +52,10 @@ impl Planning<'_> {
             if self.plan.tasks[place].number.is_none() {
                 self.create(place, task, &recent, read_at).await?;
             }
+            let task = &self.recognize_repetition(place, task).await?;
             match self.rows().await?.swap_remove(place).map(|(item, _)| item) {
                 Some(item)
-                    if item.live_run().is_some() && self.plan.tasks[place].written != written(task) =>
+                    if item.live_run().is_some() && self.plan.tasks[place].written != self.written(task) =>
                 {
                     kept.push(place)
                 }
@@ -158,8 +162,28 @@ impl Planning<'_> {
             parent: self.number,
         };
         let number = action.hosts.create_issue(&action.remote, issue).await?;
-        (self.plan.tasks[place].number, self.plan.tasks[place].written) = (Some(number), written(task));
+        (self.plan.tasks[place].number, self.plan.tasks[place].written) = (Some(number), self.written(task));
         self.save().await
+    }
+
+    /// A planner reads the tracker's texts, which people may have edited, and long ones only in part. If it repeats one,
+    /// the result has the whole text, and counts as written unless its title or its branch is new.
+    async fn recognize_repetition(&mut self, place: usize, task: &DraftTask) -> Result<DraftTask, Failed> {
+        let (action, known, mut task) = (self.action, self.plan.tasks[place].clone(), task.clone());
+        let Some(number) = known.number.filter(|_| known.written != self.written(&task)) else {
+            return Ok(task);
+        };
+        let Some(issue) = action.hosts.issue(&action.remote, number).await? else { return Ok(task) };
+        let whole = plan_text::planners_text(&issue.body, &self.item.key, &known.after);
+        if plan_text::is_repetition(&task.body, &whole) {
+            task.body = whole;
+            if issue.title.replace(JOINER, "") == task.title.trim()
+                && issue_facts::branch(&issue).as_deref() == self.branch()
+            {
+                self.plan.tasks[place].written = self.written(&task);
+            }
+        }
+        Ok(task)
     }
 
     /// A person's edits stay, unless the planner has changed the same task's text.
@@ -174,7 +198,7 @@ impl Planning<'_> {
         let number = known.number.expect("the task is created");
         let number_of = |id: &str| self.plan.tasks.iter().find(|other| *other.id == *id)?.number;
         let after: Vec<u64> = task.after().filter_map(number_of).collect();
-        let (has_new_text, has_new_links) = (known.written != written(task), known.after != after);
+        let (has_new_text, has_new_links) = (known.written != self.written(task), known.after != after);
         let old = item.as_ref().and_then(|item| item.link.as_deref());
         let has_failed = item.as_ref().is_some_and(|item| {
             matches!(item.outcome(), Some(WorkOutcome::Failed | WorkOutcome::Unmerged))
@@ -207,7 +231,7 @@ impl Planning<'_> {
         action.report(key, WorkChange::Link(Box::new(link))).await?;
         if has_new_text || has_new_links {
             self.edit(number, has_new_text.then_some(task), &known.after, &after).await?;
-            (self.plan.tasks[place].written, self.plan.tasks[place].after) = (written(task), after);
+            (self.plan.tasks[place].written, self.plan.tasks[place].after) = (self.written(task), after);
             self.save().await?;
         }
         Ok(())
@@ -267,9 +291,8 @@ impl Planning<'_> {
     /// The lines of `orc` come first, where no open code block of the planner can swallow them.
     fn body_of(&self, task: &DraftTask, unlinked: &[u64]) -> String {
         let action = self.action;
-        let branch = action.target().ok().filter(|target| *target != action.default_branch);
         let mut parts: Vec<String> = unlinked.iter().map(|blocker| self.line_of(*blocker)).collect();
-        parts.extend(branch.map(|name| format!("Branch: `{name}`")));
+        parts.extend(self.branch().map(|name| format!("Branch: `{name}`")));
         parts.push(format!("{PART_OF} {}", action.settings.issue(self.number)));
         parts.push(visible(&inert(&task.body)));
         parts.push(issue_facts::task_marker(self.number, &task.id));
@@ -279,10 +302,18 @@ impl Planning<'_> {
     fn line_of(&self, blocker: u64) -> String {
         format!("{BLOCKED_BY} {}", self.action.settings.issue(blocker))
     }
-}
 
-fn written(task: &DraftTask) -> Text {
-    issue_facts::hash(&[&task.title, &task.body])
+    /// Covers the branch, because a later run of the plan may have another one.
+    fn written(&self, task: &DraftTask) -> Text {
+        let parts: Vec<&str> =
+            [task.title.trim(), task.body.trim()].into_iter().chain(self.branch()).collect();
+        issue_facts::hash(&parts)
+    }
+
+    /// The target of the plan, unless that is the default branch.
+    fn branch(&self) -> Option<&str> {
+        self.action.target().ok().filter(|target| *target != self.action.default_branch)
+    }
 }
 
 /// The tracker would hide HTML and the definition of a link from the writer who approves the text. In code, only a marker
