@@ -69,11 +69,7 @@ impl Turn<'_> {
     }
 
     fn named_blockers(&self, issue: &Issue) -> issue_facts::NamedBlockers {
-        let team = self.repository.settings.linear.as_ref();
-        issue_facts::named_blockers(
-            issue,
-            &team.map_or_else(|| "#".to_owned(), |team| format!("{}-", team.key)),
-        )
+        issue_facts::named_blockers(issue, &issue_facts::prefix_of(&self.repository.settings))
     }
 
     /// The tracker's links, the issues that the body names, and the earlier blockers whose link has ended with them.

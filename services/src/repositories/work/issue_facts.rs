@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use orc_domain::{Priority, Text};
+use orc_domain::{Priority, RepositorySettings, Text};
 use orc_internal::{commit_status::one_line, git_host::Issue};
 use sha2::{Digest, Sha256};
 
@@ -93,8 +93,12 @@ enum Context {
     Line,
 }
 
-/// Reads lines such as `Blocked by #3 and #4`, and a list or a line below a bare `Blocked by:`. `prefix` is `#`, or a
-/// team's key and a hyphen.
+/// What precedes the number of an issue: `#`, or a team's key and a hyphen.
+pub(in crate::repositories) fn prefix_of(settings: &RepositorySettings) -> String {
+    settings.linear.as_ref().map_or_else(|| "#".to_owned(), |team| format!("{}-", team.key))
+}
+
+/// Reads lines such as `Blocked by #3 and #4`, and a list or a line below a bare `Blocked by:`.
 pub(in crate::repositories) fn named_blockers(issue: &Issue, prefix: &str) -> NamedBlockers {
     let (mut named, mut context) = (NamedBlockers::default(), Context::Other);
     for line in prose_lines(&issue.body) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use orc_domain::Priority;
-use orc_internal::commit_status::one_line;
+use orc_internal::{commit_status::one_line, git_host::Issue};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -28,8 +28,14 @@ pub(super) struct DraftTask {
 }
 
 impl Draft {
-    /// `fixed` has the ids of earlier tasks that stay in any case. The error follows "because".
-    pub(super) fn read(tasks: Value, fixed: &[&str], earlier_count: usize) -> Result<Draft, String> {
+    /// `fixed` has the ids of earlier tasks that stay in any case, and `prefix` precedes the number of an issue. The error
+    /// follows "because".
+    pub(super) fn read(
+        tasks: Value,
+        fixed: &[&str],
+        earlier_count: usize,
+        prefix: &str,
+    ) -> Result<Draft, String> {
         let count = tasks.as_array().ok_or("`tasks` is no list")?.len();
         if count > TASKS_MAX {
             return Err(format!("it has {count} tasks, and may have {TASKS_MAX}"));
@@ -44,7 +50,7 @@ impl Draft {
             serde_json::from_value(tasks).map_err(|error| format!("a task is malformed ({error})"))?;
         let mut ids = BTreeSet::new();
         for task in &open {
-            task.check()?;
+            task.check(prefix)?;
             if !ids.insert(task.id.as_str()) {
                 return Err(format!("two tasks have the id `{}`", task.id));
             }
@@ -79,8 +85,10 @@ impl DraftTask {
         issue_facts::priority_named(self.priority.as_deref()?)
     }
 
-    fn check(&self) -> Result<(), String> {
+    fn check(&self, prefix: &str) -> Result<(), String> {
         let DraftTask { id, title, body, .. } = self;
+        // The leader reads the lines of a task like those of any issue.
+        let issue = Issue { body: body.clone(), ..Issue::default() };
         let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
         let mistake = if !(1..=ID_BYTES_MAX).contains(&id.len()) || !id.bytes().all(is_legal) {
             format!("needs an id of 1 to {ID_BYTES_MAX} letters, digits, `-` and `_`")
@@ -90,6 +98,10 @@ impl DraftTask {
             format!("needs a title of one line, with at most {TITLE_CHARS_MAX} characters")
         } else if body.len() > BODY_BYTES_MAX {
             format!("has a body of more than {BODY_BYTES_MAX} bytes")
+        } else if issue_facts::branch(&issue).is_some() {
+            "has a line or a heading `Branch`, which would change its target: leave that out".to_owned()
+        } else if !issue_facts::named_blockers(&issue, prefix).others.is_empty() {
+            "has a `Blocked by` that names no issue of the tracker: use only `after` for the order".to_owned()
         } else if self.priority.is_some() && self.priority().is_none() {
             "needs the priority `low`, `normal`, `high` or `urgent`".to_owned()
         } else {
@@ -130,7 +142,7 @@ mod tests {
             let ids: Vec<&str> = text.split('<').collect();
             json!({"id": ids[0], "title": "T", "body": "", "after": ids[1..], "priority": null})
         };
-        match Draft::read(text.split_whitespace().map(task).collect(), &["landed"], 0) {
+        match Draft::read(text.split_whitespace().map(task).collect(), &["landed"], 0, "#") {
             Ok(Draft(tasks)) => tasks.into_iter().map(|task| task.id).collect(),
             Err(cause) => cause,
         }
@@ -151,6 +163,20 @@ mod tests {
             (&many, "it has 51 tasks, and may have 50"),
         ] {
             assert_eq!(read(text), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_line_that_would_hold_or_redirect_a_task_goes_back_to_the_planner() {
+        for (body, is_valid) in [
+            ("**Branch:** `feat/a`", false),
+            ("**Blocked by:** schema", false),
+            ("## Blocked by\n- T-1", false),
+            ("Blocked by #7", true),
+            ("Blocked by: None\n\n```\nbranch: main\n```", true),
+        ] {
+            let tasks = json!([{"id": "a", "title": "T", "body": body}]);
+            assert_eq!(Draft::read(tasks, &[], 0, "#").is_ok(), is_valid, "{body}");
         }
     }
 }

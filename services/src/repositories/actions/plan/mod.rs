@@ -116,7 +116,8 @@ impl Planning<'_> {
                 .filter(|(_, row)| row.as_ref().is_some_and(|(item, _)| is_fixed(item)))
                 .map(|(task, _)| &*task.id)
                 .collect();
-            match Draft::read(tasks, &fixed, self.plan.tasks.len()) {
+            let prefix = issue_facts::prefix_of(self.action.settings);
+            match Draft::read(tasks, &fixed, self.plan.tasks.len(), &prefix) {
                 Ok(draft) => Box::pin(self.write(&draft)).await?,
                 Err(cause) => {
                     let feedback = format!(
