@@ -179,6 +179,17 @@ describe("blockers", { concurrency: true }, () => {
     });
   }
 
+  test("a waiting issue that is closed and opened again names the retry", async () => {
+    const issue = await site.assign("Reopened", { body: `Blocked by #${await site.open("Later")}` });
+    await site.reaches(issue, "blocked");
+    await site.close(issue);
+    await site.reaches(issue, "dropped");
+    await site.host.repository.call("PATCH", `/issues/${issue}`, { state: "open" });
+    assert.match((await site.reaches(issue, "stopped")).reason, /closed and opened again. `\/orc retry`/);
+    await site.orders(issue, "retry", /@ann The work goes on/);
+    await site.reaches(issue, "blocked");
+  });
+
   test("a waiting issue that is deleted holds up no other", async () => {
     const issue = await waitsFor("Deleted", await site.open("Never done"));
     await site.delete(issue);

@@ -130,6 +130,12 @@ impl<'a> Standings<'a> {
                     is_planned.then_some(Actor::Writer),
                 )
             }
+            // Closing the issue has ended its label and its request.
+            (None, None) if ticket.label.is_none() && ticket.former_sender.is_some() => (
+                "stopped",
+                format!("The issue was closed and opened again. {again}."),
+                is_planned.then_some(Actor::Writer),
+            ),
             (None, None) => ("proposed", "The task waits for the approval of its plan.".to_owned(), None),
             (Some(WorkOutcome::Stopped), _) => {
                 ("stopped", format!("The run was cancelled. {again}."), is_planned.then_some(Actor::Writer))
