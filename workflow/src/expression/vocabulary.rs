@@ -116,6 +116,7 @@ const FAILURE: Shape = Fields(&[
     ("code", Scalar),
     ("message", Scalar),
     ("tests", Free),
+    ("url", Scalar),
 ]);
 
 pub(crate) const TRIGGER: [Field; 26] = [
