@@ -87,6 +87,7 @@ pub(super) fn compile(reader: &mut Reader<'_>, root: &Node) -> Result<Compiled, 
     check_growth(reader, root)?;
     let ids = collect_ids(reader, root, &drafts, &handlers)?;
     warn_of_steps(reader, root, &drafts, timeout);
+    super::publish_warnings::check_deployments(&mut reader.report, root, &drafts, mode);
     let (uses, mut linker) = (std::mem::take(&mut reader.uses), Linker::new(reader, ids));
     let (mut steps, ended) = linker.steps(drafts, mode);
     let handlers = handlers.link(&mut linker, &ended);

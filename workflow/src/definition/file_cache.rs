@@ -8,11 +8,14 @@ use super::{
     artifacts::{items, lines, path_items, warn_of_variable},
     error::code,
     read::Reader,
+    template,
     tree::{Node, Value},
 };
 
 const CACHES_MAX: usize = 8;
 const RESTORE_KEYS_MAX: usize = 10;
+/// The folders whose content a project's lock file determines, each with the usual name of that file.
+const INSTALLED: [(&str, &str); 2] = [("node_modules", "package-lock.json"), (".venv", "requirements.txt")];
 /// The fields of `cache` that need `paths`.
 pub(super) const FILE_FIELDS: [&str; 4] = ["keyFiles", "relocatable", "restoreKeys", "when"];
 
@@ -68,6 +71,8 @@ fn read_one(reader: &mut Reader<'_>, node: &Node) -> Option<JsonValue> {
     let mut cache = json!({ "key": key, "restoreKeys": others, "paths": paths(reader, kept) });
     if let Some(key_files) = key_files {
         cache["keyFiles"] = paths(reader, key_files).into();
+    } else if key.is_some_and(|key| !template::has_any(key)) {
+        warn_of_fixed_key(reader, node, &cache["paths"]);
     }
     if let Some(relocatable) = reader.boolean(node, "relocatable") {
         cache["relocatable"] = relocatable.into();
@@ -76,6 +81,17 @@ fn read_one(reader: &mut Reader<'_>, node: &Node) -> Option<JsonValue> {
         cache["when"] = when.into();
     }
     Some(cache)
+}
+
+fn warn_of_fixed_key(reader: &mut Reader<'_>, cache: &Node, paths: &JsonValue) {
+    let names = || paths.as_array().into_iter().flatten().filter_map(JsonValue::as_str);
+    let is_kept = |folder: &str| names().any(|path| path.trim_end_matches('/').ends_with(folder));
+    if let Some((folder, lock)) = INSTALLED.into_iter().find(|(folder, _)| is_kept(folder)) {
+        let warning = format!(
+            "a fixed `key` restores the old `{folder}` after its dependencies change: add `keyFiles: [{lock}]`"
+        );
+        reader.report.advise(cache, &warning);
+    }
 }
 
 fn paths(reader: &mut Reader<'_>, node: &Node) -> Vec<String> {

@@ -42,6 +42,9 @@ pub(super) fn of_step(reader: &mut Reader<'_>, step: &Node) -> Option<ForEachDra
         reader.report.hint("move the `foreach` to an inner step: `steps: [ … ]`");
     }
     let draft = if combinations.is_some() { matrix::read(reader, node) } else { read(reader, node) };
+    if combinations.is_some() {
+        matrix::warn_if_unread(reader, step, node);
+    }
     if is_in_matrix && draft.names.iter().any(|name| &**name == matrix::NAME) {
         reader.report.at(node, code::CONFLICT, "this loop hides the `matrix` of an enclosing step");
         reader.report.hint("add its values to that matrix, or move this step into a template");

@@ -13,6 +13,25 @@ const CONDITIONS: [&str; 18] = [
 ];
 /// Behind `&&`, these words show that the author expects failures.
 const JUMPS: [&str; 4] = ["break", "continue", "exit", "return"];
+/// The first words of commands that run a project's tests.
+const TESTS: [&[&str]; 16] = [
+    &["npm", "test"],
+    &["npm", "run", "test"],
+    &["npx", "jest"],
+    &["npx", "vitest"],
+    &["yarn", "test"],
+    &["pnpm", "test"],
+    &["pytest"],
+    &["python", "-m", "pytest"],
+    &["python3", "-m", "pytest"],
+    &["tox"],
+    &["cargo", "test"],
+    &["go", "test"],
+    &["make", "test"],
+    &["mvn", "test"],
+    &["./gradlew", "test"],
+    &["bundle", "exec", "rspec"],
+];
 /// The status of the command before one of these words may become that of the script.
 const CLOSING_WORDS: [&str; 6] = ["fi", "else", "elif", "esac", "}", ")"];
 
@@ -32,6 +51,26 @@ pub(super) fn warning(text: &ShellText, shell: &str) -> Option<String> {
         }
         ignored_failure(list).filter(|_| stops && is_dropped(list, &next[0]))
     })
+}
+
+/// Describes tests whose failure `||` replaces with a command that always passes.
+pub(super) fn excused_tests(text: &ShellText) -> Option<String> {
+    text.commands.array_windows().find_map(|[tests, next]| {
+        let always_passes = matches!(next.code.split_whitespace().next(), Some("echo" | "true" | ":"));
+        // A message that goes to a file may be read later.
+        let is_dropped = next.end == End::Line && !next.code.replace(">&2", "").contains('>');
+        let tests = test_command(tests).filter(|_| tests.end == End::Or && always_passes && is_dropped)?;
+        Some(format!(
+            "the step passes although `{tests}` fails: remove the part behind `||`, and write `continueOnError: true` if \
+             later steps should still run"
+        ))
+    })
+}
+
+/// The words that show that a command runs tests.
+pub(super) fn test_command(command: &Command) -> Option<String> {
+    let words = command.words();
+    TESTS.into_iter().find(|known| words.starts_with(known)).map(|known| known.join(" "))
 }
 
 fn has_errexit(option: &str, sign: char) -> bool {

@@ -81,6 +81,21 @@ pub(super) fn read(reader: &mut Reader<'_>, node: &Node) -> ForEachDraft {
     ForEachDraft { kind, names: [NAME, INDEX].map(Text::from), limit: None }
 }
 
+/// A value reaches `tools` or an image only through an expression. Without them, equal items may be intended.
+pub(super) fn warn_if_unread(reader: &mut Reader<'_>, step: &Node, matrix: &Node) {
+    let mut is_intended = step.get("tools").or(step.get("image")).is_none();
+    // The check of a script's variables names the right form of `$MATRIX_NAME`.
+    step.texts(&mut |_, text| is_intended |= text.contains(NAME) || text.contains("MATRIX_"));
+    let differs = |axis: &&Axis| axis.texts.as_ref().is_none_or(|texts| texts.len() > 1);
+    if let Some(Axis { name, .. }) = reader.matrix.iter().flatten().find(differs).filter(|_| !is_intended) {
+        let warning = format!(
+            "all items do the same, because the step reads no value of its matrix: use `${{{{ {NAME}.{name} }}}}` in \
+             `env`, `tools` or `image`"
+        );
+        reader.report.advise(matrix, &warning);
+    }
+}
+
 /// Without its `runs-on`, such an item would pass on Linux.
 fn warn_of_runners(reader: &mut Reader<'_>, matrix: &Node) {
     matrix.texts(&mut |node, text| {

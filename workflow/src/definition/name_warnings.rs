@@ -54,6 +54,10 @@ pub(super) fn check_undeclared(reader: &mut Reader<'_>, used: &Use, ids: &Ids) {
     let meant = meant.as_deref().filter(|meant| has_field(reader, meant, path.get(1), ids));
     let warning = if let Some(message) = github::name_message(path) {
         message
+    } else if used.follows_hyphen && reader.report.is_of_repository {
+        format!(
+            "`-{name}` is a subtraction: write `_{name}` if the name has an underscore, or else the form `outputs['a-b']`"
+        )
     } else if meant.is_some() || reader.report.is_of_repository {
         let suggestion = match meant {
             Some(meant) => format!(", did you mean `{meant}`?"),

@@ -40,6 +40,8 @@ pub(super) struct Use {
     pub(super) meant: Option<String>,
     /// The texts that the expression compares the value with.
     pub(super) compared: Vec<String>,
+    /// Whether only a `-` parts the name from the one before it, as in `outputs.image-tag`.
+    pub(super) follows_hyphen: bool,
 }
 
 impl Use {

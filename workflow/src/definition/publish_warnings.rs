@@ -1,10 +1,16 @@
 //! Warns about scripts of a repository that publish or deploy. All of these checks guess, so they only advise.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::{
+    Mode,
     error::Report,
     inherit::Defaults,
+    lost_failures::test_command,
+    names::inner_steps,
     shell_text::{Command, ShellText},
-    tree::Node,
+    step::Draft,
+    tree::{Node, Value},
 };
 
 /// The first words of commands that change something outside the workspace.
@@ -37,6 +43,11 @@ const LOGIN_WORDS: [&str; 8] =
     ["credential", "extraheader", "insteadof", "git remote", "git clone", "setup-git", "ssh", ".netrc"];
 const LOGIN_VARIABLES: [&str; 3] = ["GIT_ASKPASS", "GIT_SSH_COMMAND", "GIT_CONFIG_COUNT"];
 
+/// The fields with which a file can keep a run from its deployment.
+const GATES: [&str; 7] = ["if", "manual", "environment", "approval", "condition", "stop", "uses"];
+/// The most deployments and test steps whose order is examined. Each takes a search through the graph.
+const EXAMINED_MAX: usize = 20;
+
 /// `is_set` says whether the script gets a variable.
 pub(super) fn check(
     report: &mut Report,
@@ -64,6 +75,69 @@ pub(super) fn check(
             report.advise(script, warning);
         }
     }
+}
+
+/// Warns about a deployment at the top of a file that starts for pull requests, or without waiting for the tests.
+pub(super) fn check_deployments(report: &mut Report, root: &Node, steps: &[Draft<'_>], mode: Mode) {
+    let has_effects =
+        |node: &Node| node.get("effects").is_some_and(|effects| matches!(effects.value, Value::Bool(true)));
+    let deploys = |step: &&Draft<'_>| {
+        nodes_of(step).any(|node| node.get("environment").is_some())
+            || (nodes_of(step).any(has_effects) && scripts_of(step).any(publishes))
+    };
+    let deployments = Vec::from_iter(steps.iter().filter(deploys).take(EXAMINED_MAX));
+    let Some(first) = deployments.first() else { return };
+    let has_gate = |node: &Node| GATES.iter().any(|field| node.get(field).is_some());
+    if root.get("triggers").is_some_and(|all| all.get("pullRequest").is_some())
+        && !steps.iter().flat_map(nodes_of).any(has_gate)
+    {
+        let warning =
+            format!("`{}` also runs for each pull request: write `if: git.branch == 'main'`", first.id);
+        report.advise(first.node, &warning);
+    }
+    if mode == Mode::Sequence {
+        return;
+    }
+    let is_test = |step: &&Draft<'_>| {
+        ["if", "manual", "continueOnError"].iter().all(|field| step.node.get(field).is_none())
+            && scripts_of(step).any(runs_tests)
+    };
+    let by_id = BTreeMap::from_iter(steps.iter().map(|step| (&*step.id, step)));
+    let tests = steps.iter().filter(is_test).take(EXAMINED_MAX);
+    let tests = Vec::from_iter(tests.map(|step| (&*step.id, with_needs(&by_id, step))));
+    for deployment in deployments {
+        let before = with_needs(&by_id, deployment);
+        // A deployment of one project may ignore the tests of another one.
+        if tests.iter().all(|(id, _)| !before.contains(id))
+            && let Some((id, _)) = tests.iter().find(|(_, needs)| !needs.contains(&*deployment.id))
+        {
+            let warning = format!("`{}` runs even if `{id}` fails: add `{id}` to its `needs`", deployment.id);
+            report.advise(deployment.node, &warning);
+        }
+    }
+}
+
+fn runs_tests(script: &str) -> bool {
+    ShellText::of(script).commands.iter().any(|command| test_command(command).is_some())
+}
+
+fn nodes_of<'d>(step: &'d Draft<'_>) -> impl Iterator<Item = &'d Node> {
+    inner_steps(step).into_iter().chain([step]).map(|step| step.node)
+}
+
+fn scripts_of<'d>(step: &'d Draft<'_>) -> impl Iterator<Item = &'d str> {
+    nodes_of(step).filter_map(|node| node.get("run")?.text())
+}
+
+/// The ids of a step and of all that it waits for.
+fn with_needs<'d>(by_id: &BTreeMap<&str, &'d Draft<'_>>, step: &'d Draft<'_>) -> BTreeSet<&'d str> {
+    let (mut found, mut pending) = (BTreeSet::new(), vec![step]);
+    while let Some(step) = pending.pop() {
+        if found.insert(&*step.id) {
+            pending.extend(step.needs.iter().filter_map(|(_, id)| by_id.get(id).copied()));
+        }
+    }
+    found
 }
 
 pub(super) fn publishes(script: &str) -> bool {

@@ -619,7 +619,10 @@ impl Reader<'_> {
                 for path in paths {
                     let compared = comparisons.iter().filter(|(other, _)| *other == path);
                     let compared = compared.map(|(_, text)| text.clone()).collect();
-                    self.add_use(Use { path, node: node.place(), meant: None, compared });
+                    let follows_hyphen = text
+                        .match_indices(&format!("-{}", path[0]))
+                        .any(|(at, _)| text[..at].ends_with(char::is_alphanumeric));
+                    self.add_use(Use { path, node: node.place(), meant: None, compared, follows_hyphen });
                 }
                 true
             }

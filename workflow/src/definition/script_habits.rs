@@ -68,18 +68,7 @@ pub(super) fn check(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) {
             || own.env.iter().flat_map(|env| env.iter()).any(|(known, _)| known == name)
     };
     let text = ShellText::of(script);
-    let is_read =
-        |name: &str| text.commands.iter().any(|command| command.variables().any(|read| read == name));
-    for (name, other) in VARIABLES.iter().filter(|(name, _)| script.contains(name)) {
-        if is_read(name) && !is_set(name) {
-            reader.report.warn_once(node, &format!("`${name}` is empty here: use {other}"));
-        }
-    }
-    for (name, advice) in WORKFLOW_COMMANDS {
-        if text.commands.iter().any(|command| prints(command, name)) {
-            reader.report.warn_once(node, &format!("`{name}` is only text in the log: {advice}"));
-        }
-    }
+    warn_of_github(reader, node, &text, is_set);
     if let Some(syntax) = text.commands.iter().find_map(bash_syntax).filter(|_| shell != "bash") {
         let warning = format!("`{syntax}` needs Bash, and `sh` may skip a check with it: set `shell: bash`");
         // The `sh` of an image may be Bash or BusyBox, and such an image may have no `bash`.
@@ -98,18 +87,41 @@ pub(super) fn check(reader: &mut Reader<'_>, step: &Node, own: &Defaults<'_>) {
     }
     let is_covered = |name: &str| is_set(name) || VARIABLES.iter().any(|(known, _)| *known == name);
     super::script_variables::check(reader, node, &text, is_covered);
+    if knows_caller {
+        super::script_variables::check_quotes(&mut reader.report, node, &text, is_set);
+    }
     super::publish_warnings::check(&mut reader.report, node, &text, own, is_set);
     let line = line.unwrap_or_default();
     lost_commands::check(&mut reader.report, node, &text);
     if let Some(warning) = lost_failures::warning(&text, line) {
         reader.report.warn_since_0_4(node, &warning);
     }
-    super::script_slips::check(reader, step, node, &text);
+    // With a report, its failures decide.
+    if let Some(warning) = lost_failures::excused_tests(&text).filter(|_| step.get("reports").is_none()) {
+        reader.report.advise(node, &warning);
+    }
+    super::script_slips::check(reader, step, node, &text, own);
     if knows_caller && own.workspace.is_none() && !reader.report.is_of_repository {
         super::script_slips::check_files(reader, step, node, &text);
     }
     advise_on_processes(reader, node, &text, line);
-    advise_on_tools(reader, node, &text);
+    advise_on_tools(reader, node, &text, own);
+}
+
+fn warn_of_github(reader: &mut Reader<'_>, node: &Node, text: &ShellText, is_set: impl Fn(&str) -> bool) {
+    let script = node.text().unwrap_or_default();
+    let is_read =
+        |name: &str| text.commands.iter().any(|command| command.variables().any(|read| read == name));
+    for (name, other) in VARIABLES.iter().filter(|(name, _)| script.contains(name)) {
+        if is_read(name) && !is_set(name) {
+            reader.report.warn_once(node, &format!("`${name}` is empty here: use {other}"));
+        }
+    }
+    for (name, advice) in WORKFLOW_COMMANDS {
+        if text.commands.iter().any(|command| prints(command, name)) {
+            reader.report.warn_once(node, &format!("`{name}` is only text in the log: {advice}"));
+        }
+    }
 }
 
 /// `shell` is the command line of the script's shell.
@@ -147,7 +159,7 @@ fn traces_mask(text: &ShellText, shell: &str) -> bool {
 }
 
 /// These commands rely on the credential or the variables that GitHub Actions gives a job.
-fn advise_on_tools(reader: &mut Reader<'_>, node: &Node, text: &ShellText) {
+fn advise_on_tools(reader: &mut Reader<'_>, node: &Node, text: &ShellText, own: &Defaults<'_>) {
     if !reader.report.is_of_repository {
         return;
     }
@@ -165,9 +177,21 @@ fn advise_on_tools(reader: &mut Reader<'_>, node: &Node, text: &ShellText) {
                        and the tags, write `checkout: { depth: 0 }`";
         reader.report.advise(node, warning);
     }
+    if own.checkout.as_ref().is_some_and(|checkout| checkout["depth"] == 1) && reads_parent(&commands) {
+        let warning = "the checkout has only one commit, so git knows no parent of `HEAD`: write \
+                       `checkout: { depth: 0 }` at the top";
+        reader.report.advise(node, warning);
+    }
     if commands.iter().any(|words| words.contains(&"tox-gh-actions")) {
         reader.report.advise(node, "`tox-gh-actions` selects no environment here: write `tox -e py`");
     }
+}
+
+/// Whether a script names an ancestor of `HEAD` before it has made or fetched a commit.
+fn reads_parent(commands: &[Vec<&str>]) -> bool {
+    let adds_commits = |word: &&str| matches!(*word, "commit" | "fetch" | "pull" | "clone" | "merge");
+    let is_parent = |word: &&str| word.contains("HEAD~") || (word.contains("HEAD^") && !word.contains("^{"));
+    commands.iter().flatten().take_while(|word| !adds_commits(word)).any(is_parent)
 }
 
 /// The file name in a command line such as `/usr/bin/env bash -e`.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
+    inherit::Defaults,
     placeholders::is_capitalized,
     read::Reader,
     shell_text::{Command, ShellText, is_of_name},
@@ -25,6 +26,16 @@ const SERVERS: [&[&str]; 12] = [
     &["python3", "-m", "http.server"],
 ];
 const OF_ENVIRONMENT: [&str; 8] = ["python", "python3", "pip", "pytest", "tox", "mypy", "ruff", "flake8"];
+/// The programs that look for their project in the current folder.
+const OF_PROJECT: [&str; 9] = ["npm", "npx", "yarn", "pnpm", "cargo", "go", "make", "mvn", "terraform"];
+/// The first words of commands that start something outside the step, and of those that remove it.
+const SETUPS: [(&[&str], &[&str]); 5] = [
+    (&["docker", "compose", "up"], &["docker", "compose", "down"]),
+    (&["docker-compose", "up"], &["docker-compose", "down"]),
+    (&["terraform", "apply"], &["terraform", "destroy"]),
+    (&["kind", "create"], &["kind", "delete"]),
+    (&["helm", "install"], &["helm", "uninstall"]),
+];
 
 /// What the scripts that come earlier in the file have done.
 #[derive(Default)]
@@ -33,15 +44,30 @@ pub(super) struct Earlier {
     has_activated: bool,
     has_extended_path: bool,
     has_installed: bool,
+    /// A script has installed a project without entering another folder first.
+    has_installed_at_top: bool,
     /// `npm test` came before any installation.
     has_tested_first: bool,
     /// The files that scripts without a workspace have left in their own folders.
     lost_files: BTreeSet<String>,
+    /// The folder that the latest script has entered, and the program with which it has installed a project there.
+    installed_in: Option<(String, String)>,
+    /// The commands that would remove what earlier scripts have started.
+    removals: BTreeSet<&'static [&'static str]>,
 }
 
-pub(super) fn check(reader: &mut Reader<'_>, step: &Node, script: &Node, text: &ShellText) {
+pub(super) fn check(
+    reader: &mut Reader<'_>,
+    step: &Node,
+    script: &Node,
+    text: &ShellText,
+    own: &Defaults<'_>,
+) {
     let mut warnings: Vec<String> = text.commands.iter().filter_map(slip).collect();
     let (earlier, mut is_active) = (&mut reader.earlier_scripts, false);
+    let commands = Vec::from_iter(text.commands.iter().map(Command::words));
+    warnings.extend(earlier.left_folder(&commands).filter(|_| step.get("workdir").is_none()));
+    warnings.extend(earlier.late_removal(&commands).filter(|_| !own.is_cleanup && step.get("if").is_none()));
     earlier.has_extended_path |=
         script.text().is_some_and(|text| text.contains("ORC_PATH") || text.contains("ORC_ENV"));
     for command in &text.commands {
@@ -76,6 +102,41 @@ pub(super) fn check(reader: &mut Reader<'_>, step: &Node, script: &Node, text: &
     }
     earlier.has_activated |= is_active;
     warnings.iter().for_each(|warning| reader.report.advise(script, warning));
+}
+
+impl Earlier {
+    /// Describes a script that goes on with the project which the script before it has reached with `cd`.
+    fn left_folder(&mut self, commands: &[Vec<&str>]) -> Option<String> {
+        let installs =
+            |words: &[&str]| matches!(words, [_, "ci" | "install" | "i" | "init" | "fetch" | "mod", ..]);
+        self.has_installed_at_top |= commands.first().is_some_and(|words| installs(words));
+        let own = match commands {
+            [first, second, ..] => match (first.as_slice(), second.first()) {
+                (["cd", folder], Some(program)) if OF_PROJECT.contains(program) && installs(second) => {
+                    Some(((*folder).to_owned(), (*program).to_owned()))
+                }
+                _ => None,
+            },
+            _ => None,
+        };
+        let (folder, program) = std::mem::replace(&mut self.installed_in, own)?;
+        let first = commands.first().filter(|words| words.first() == Some(&&*program) && !installs(words))?;
+        (!self.has_installed_at_top && !first.iter().any(|word| word.contains(&folder))).then(|| {
+            format!("`{program}` does not run in `{folder}`, because `cd` ends with its script: write `workdir: {folder}`")
+        })
+    }
+
+    /// Describes a script that only runs after a success, and removes what an earlier script has started.
+    fn late_removal(&mut self, commands: &[Vec<&str>]) -> Option<String> {
+        let runs = |start: &[&str]| commands.iter().any(|words| words.starts_with(start));
+        let removal = self.removals.extract_if(.., |removal| runs(removal)).next();
+        self.removals
+            .extend(SETUPS.into_iter().filter(|(start, end)| runs(start) && !runs(end)).map(|(_, end)| end));
+        Some(format!(
+            "`{}` does not run after a failure or a cancellation: move this step to `finally`",
+            removal?.join(" ")
+        ))
+    }
 }
 
 /// Warns about a file that an earlier script has written into a folder of its own. The step must have no workspace.

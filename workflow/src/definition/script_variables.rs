@@ -7,9 +7,10 @@
 use std::collections::BTreeSet;
 
 use super::{
+    error::Report,
     read::Reader,
     repository::Git,
-    shell_text::{Command, End, ShellText, is_of_name},
+    shell_text::{Command, End, ShellText, is_of_name, variables},
     suggest::nearest,
     tree::Node,
 };
@@ -33,17 +34,10 @@ const OWN: [&str; 15] = [
     "WORKSPACE",
 ];
 /// The variables that other systems set, and what to use instead.
-const FOREIGN: [(&[&str], &str); 8] = [
+const FOREIGN: [(&[&str], &str); 9] = [
+    (&["CI_COMMIT_SHORT_SHA"], "{ORC_GIT_SHA:0:8}"),
     (
-        &[
-            "CI_COMMIT_SHA",
-            "CI_COMMIT_SHORT_SHA",
-            "CIRCLE_SHA1",
-            "GIT_COMMIT",
-            "ORC_GIT_COMMIT",
-            "ORC_COMMIT",
-            "ORC_SHA",
-        ],
+        &["CI_COMMIT_SHA", "CIRCLE_SHA1", "GIT_COMMIT", "ORC_GIT_COMMIT", "ORC_COMMIT", "ORC_SHA"],
         "ORC_GIT_SHA",
     ),
     (
@@ -77,6 +71,8 @@ const FOREIGN_PREFIXES: [&str; 10] = [
     "TRAVIS_",
     "GITHUB_",
 ];
+/// The endings of names that stand for a credential.
+const CREDENTIALS: [&str; 5] = ["_TOKEN", "_PASSWORD", "_SECRET", "_API_KEY", "_ACCESS_KEY"];
 /// The shell or the machine sets these.
 const USUAL: [&str; 12] =
     ["PATH", "HOME", "LANG", "TZ", "TMPDIR", "CI", "PWD", "USER", "SHELL", "HOSTNAME", "IFS", "RANDOM"];
@@ -123,6 +119,30 @@ pub(super) fn check(reader: &mut Reader<'_>, node: &Node, text: &ShellText, is_s
     reader.assigned.local.extend(text.commands.iter().filter_map(assigned_name).map(str::to_owned));
 }
 
+/// Warns about a variable in single quotes, if the program sends or prints its name instead of expanding it later.
+pub(super) fn check_quotes(
+    report: &mut Report,
+    node: &Node,
+    text: &ShellText,
+    is_set: impl Fn(&str) -> bool,
+) {
+    let script = node.text().unwrap_or_default();
+    let is_final = |command: &&Command| {
+        let program = command.words().first().copied().unwrap_or_default();
+        program == "curl" || (matches!(program, "echo" | "printf") && !command.code.contains(['>', '|']))
+    };
+    let quoted = text.commands.iter().filter(is_final).flat_map(|command| {
+        variables(&command.written).filter(|name| command.variables().all(|read| read != *name))
+    });
+    let is_escaped =
+        |name: &str| [r"\$", r"\${"].iter().any(|sign| script.contains(&format!("{sign}{name}")));
+    let is_known = |name: &str| is_set(name) || name.starts_with("ORC_");
+    if let Some(name) = quoted.take(VARIABLES_MAX).find(|name| is_known(name) && !is_escaped(name)) {
+        report
+            .advise(node, &format!("`${name}` stays text inside single quotes: use double quotes around it"));
+    }
+}
+
 /// Counts the places where `form` is not the beginning of a longer name.
 fn mentions(script: &str, form: &str) -> usize {
     script.split(form).skip(1).filter(|rest| !rest.starts_with(is_of_name)).count()
@@ -146,9 +166,11 @@ fn advice(reader: &Reader<'_>, name: &str) -> Option<String> {
         Some(format!(": use `${own}`"))
     } else if let Some(rest) = name.strip_prefix("ORC_") {
         advice_on_own(reader, rest)
+    } else if FOREIGN_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
+        Some(", because it belongs to another system: set it in `env`".to_owned())
     } else {
-        let is_foreign = FOREIGN_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
-        is_foreign.then(|| ", because it belongs to another system: set it in `env`".to_owned())
+        let is_credential = CREDENTIALS.iter().any(|ending| name.ends_with(ending));
+        is_credential.then(|| format!(", unless the worker sets it{}", pass(format!("secrets.{name}"))))
     }
 }
 

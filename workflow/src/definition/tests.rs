@@ -37,6 +37,7 @@ mod schema;
 mod scripts;
 mod services;
 mod sizes;
+mod slips;
 mod spelling;
 mod strict;
 mod templates;

@@ -301,6 +301,15 @@ fn calendar(reader: &mut Reader<'_>, node: &Node) -> Option<(Text, Text)> {
         reader.report.at(at, code::BAD_VALUE, error.to_string());
         return None;
     }
+    if let ["*", hours, days @ ..] = Vec::from_iter(pattern.split_whitespace()).as_slice()
+        && *hours != "*"
+        && !hours.contains('-')
+    {
+        let once = [&["0", hours], days].concat().join(" ");
+        reader
+            .report
+            .advise(schedule, &format!("this starts 60 runs in such an hour: write `{once}` for one"));
+    }
     Some((Text::from(standard(pattern)), Text::from(zone)))
 }
 

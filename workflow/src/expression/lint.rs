@@ -144,10 +144,19 @@ impl Lint<'_> {
             (
                 operators::LOGICAL_OR | operators::LOGICAL_AND,
                 _,
-                [_, IdedExpr { expr: Expr::Literal(last), .. }],
+                [first, IdedExpr { expr: Expr::Literal(last), .. }],
             ) if !matches!(last, LiteralValue::Boolean(_)) => {
-                let warning = "`||` and `&&` take only booleans, and cannot choose a value: write \
-                               `CONDITION ? a : b`, as in `git.tag != null ? git.tag : 'latest'`";
+                let warning = match &first.expr {
+                    Expr::Call(test)
+                        if test.func_name == operators::EQUALS && call.func_name == operators::LOGICAL_OR =>
+                    {
+                        "`||` takes only booleans: to allow several values, write `git.branch in ['main', 'staging']`"
+                    }
+                    _ => {
+                        "`||` and `&&` take only booleans, and cannot choose a value: write \
+                          `CONDITION ? a : b`, as in `git.tag != null ? git.tag : 'latest'`"
+                    }
+                };
                 self.found.warnings.push(warning.to_owned());
             }
             (operators::LOGICAL_OR | operators::LOGICAL_AND | operators::LOGICAL_NOT, _, operands) => {

@@ -4,7 +4,7 @@ use super::*;
 
 /// Each case has the steps after a script `a`, and a part of the only warning. An empty part means no warning.
 #[track_caller]
-fn check(top: &str, cases: &[(&str, &str)]) {
+pub(super) fn check(top: &str, cases: &[(&str, &str)]) {
     let mut wrong = Vec::new();
     for (steps, part) in cases {
         let warnings = compiled(&format!("name: W\n{top}\nsteps:\n- {{ id: a, run: x }}\n{steps}")).warnings;
@@ -17,7 +17,7 @@ fn check(top: &str, cases: &[(&str, &str)]) {
 
 /// Like [`check`] for the text of one field of a script.
 #[track_caller]
-fn check_field(top: &str, field: &str, cases: &[(&str, &str)]) {
+pub(super) fn check_field(top: &str, field: &str, cases: &[(&str, &str)]) {
     for (text, part) in cases {
         let mut step = json!({ "id": "b", "run": "x" });
         step[field] = json!(text);
@@ -25,7 +25,7 @@ fn check_field(top: &str, field: &str, cases: &[(&str, &str)]) {
     }
 }
 
-const REPOSITORY: &str = "checkout: true";
+pub(super) const REPOSITORY: &str = "checkout: true";
 
 #[test]
 fn an_expression_that_fails_or_never_holds_names_the_right_form() {
