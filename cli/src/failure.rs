@@ -86,7 +86,7 @@ pub(super) const START_LOCAL_NODE: &str =
     "start the node; for a service, `systemctl status orc` shows why it has stopped";
 
 /// The exit codes of all commands. The codes of `orc server` are defined in the `node` package.
-pub(super) const EXIT_CODES: [(&str, &str); 16] = [
+pub(super) const EXIT_CODES: [(&str, &str); 17] = [
     ("0", "success"),
     ("1", "an unexpected error, or `orc healthcheck`, `orc doctor` or `orc repo check` found a problem"),
     ("2", "the command line or the configuration is invalid"),
@@ -101,10 +101,8 @@ pub(super) const EXIT_CODES: [(&str, &str); 16] = [
     ("64, 78", "`orc server`: its settings do not fit its data, or are refused by the cluster"),
     ("69", "`orc server`: an address is in use, or no member can be reached to join"),
     ("71", "`orc server`: a part of the node does not start"),
-    (
-        "74, 75",
-        "`orc server`: its data is damaged or foreign, the disk is full; 75: another process uses the data",
-    ),
+    ("74", "`orc server`, a backup or a restore: the data is damaged or foreign, or the disk is full"),
+    ("75", "`orc server`: another process uses the data"),
     ("77", "`orc server`: the cluster does not admit it, it was removed, or it is a copy of a running node"),
 ];
 

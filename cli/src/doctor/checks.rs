@@ -275,7 +275,7 @@ fn disk(facts: &Facts, problems: &mut Problems) -> String {
     }
     match disks.iter().min() {
         Some(((free, _), id)) => format!("{id} has the least free space, {}", HumanBytes(*free)),
-        None => "no node reports the size of its disk".to_owned(),
+        None => "no node has reported the size of its disk yet".to_owned(),
     }
 }
 
