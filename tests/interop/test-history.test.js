@@ -50,3 +50,17 @@ test("a failed test is marked as flaky, or as failing on main too", async (t) =>
   await team.cluster.leader();
   assert.deepEqual([await counts(), await counts()], [before, before]);
 });
+
+test("a new item of a matrix is not said to pass on main", async (t) => {
+  const team = await startTeam(t);
+  team.pool(1);
+  const files = { "a.test.js": `require("node:test")("runs", () => { if (process.env.SYSTEM === "new") throw new Error("no"); });` };
+  const steps = (system) => [{ id: "test", matrix: { system }, env: { SYSTEM: "${{ matrix.system }}" }, run: "node --test" }];
+  await team.assertEnds(await team.push(steps(["old"]), files), "completed");
+  team.git("checkout", "-b", "topic");
+  const topic = await team.push(steps(["old", "new"]), files);
+  await team.assertEnds(topic, "failed");
+  const { failedStep, testHistory } = await team.cluster.call("GET", `/runs/${topic}`);
+  assert.match(JSON.stringify(failedStep), /runs/);
+  assert.equal(testHistory, undefined);
+});

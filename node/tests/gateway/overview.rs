@@ -49,6 +49,27 @@ async fn ended_runs_and_attempts_are_counted() {
 }
 
 #[tokio::test]
+async fn a_called_workflow_does_not_count_as_a_run() {
+    let process = dedicated_node().await;
+    let node = process.client();
+    let called = json!({"name": "called", "steps": [{"id": "a", "type": "condition", "condition": "true"}]});
+    node.post("/workflows", &called.to_string()).await.ok(201);
+    let steps =
+        json!([{"id": "call", "workflow": "called"}, {"id": "a", "action": "count", "needs": ["call"]}]);
+    node.post("/runs", &json!({"definition": {"name": "caller", "steps": steps}}).to_string()).await.ok(201);
+    let (task, token) = polled(&node, "counted", "count").await;
+    let failure = json!({"token": token, "error": {"code": "X", "message": "x", "retryable": false}});
+    node.post(&format!("/tasks/{task}/fail"), &failure.to_string()).await.ok(200);
+    let sums = until(|| async {
+        let activity = node.read("/activity?window=1h").await.ok(200);
+        let buckets = activity["buckets"].as_array()?;
+        let sum = |name| buckets.iter().filter_map(|bucket| bucket[name].as_u64()).sum::<u64>();
+        (sum("failed") > 0).then(|| ["completed", "failed"].map(sum))
+    });
+    assert_eq!(sums.await, [0, 1]);
+}
+
+#[tokio::test]
 async fn every_node_shows_the_load_of_components_and_nodes() {
     let cluster = Secured::start(2).await;
     let (host, other) = (cluster.admin(0), cluster.admin(1));
