@@ -195,6 +195,9 @@ impl Repository<'_> {
 fn refusal(cause: String) -> MergeResult {
     if PENDING_WORDS.iter().any(|words| cause.contains(*words)) {
         MergeResult::Pending(cause)
+    } else if cause.contains("User not allowed") {
+        // No other method helps, but a person can merge it or change the rule.
+        MergeResult::Refused(format!("{cause}: let the token's account merge, or merge by hand"))
     } else if cause.contains("not allowed") || cause.contains("linear") {
         MergeResult::MethodRefused(cause)
     } else {
@@ -225,5 +228,11 @@ mod tests {
         for text in ["Please try again later", "405 Method Not Allowed"] {
             assert_eq!(refusal(text.to_owned()), MergeResult::Refused(text.to_owned()));
         }
+    }
+
+    #[test]
+    fn an_account_that_may_not_merge_is_not_told_to_allow_a_method() {
+        let result = refusal("Gitea answered `User not allowed to merge PR`".to_owned());
+        assert!(matches!(result, MergeResult::Refused(cause) if cause.ends_with("merge by hand")));
     }
 }
