@@ -244,7 +244,9 @@ pub(crate) async fn enter(
             Err(TaskError::permanent(WORKSPACE_LOST, message))
         }
         Err(error) if order.sealed && !crate::faults::is_of_worker(ctx, &error) => {
-            Err(TaskError::new(WORKSPACE_LOST, format!("its worker cannot restore it: {}", error.message)))
+            let advice = "A retry needs the same seal, and `orc runs rerun` does not";
+            let message = format!("its worker cannot restore it: {}. {advice}", error.message);
+            Err(TaskError::new(WORKSPACE_LOST, message))
         }
         restored => restored,
     }
