@@ -25,12 +25,13 @@ use std::time::Instant;
 
 use orc_client::TaskCtx;
 use orc_client::wire::LogStream;
+use rustix::fs::lstat;
 use serde::Deserialize;
 
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) use self::protocol::fuzz_packets;
 use self::{fetch::Fetch, granted::Grant, source::Source, store::Store, submodules::Submodules};
-use crate::checkpoint::Origin;
+use crate::checkpoint::{Origin, follow_moves};
 use crate::files::remove_tree;
 use crate::workspaces::copies::Copies;
 
@@ -272,10 +273,12 @@ impl LocalClone {
 
 /// Replaces entries of the same name, which an interrupted checkout may have left.
 fn move_entries(from: &Path, to: &Path) -> io::Result<()> {
+    let mut moves = Vec::new();
     for entry in fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()? {
-        let target = to.join(entry.file_name());
+        let (target, before) = (to.join(entry.file_name()), lstat(entry.path())?);
         fs::remove_file(&target).or_else(|_| remove_tree(&target))?;
-        fs::rename(entry.path(), target)?;
+        fs::rename(entry.path(), &target)?;
+        moves.push((before, lstat(target)?));
     }
-    Ok(())
+    follow_moves(to, &moves)
 }

@@ -126,6 +126,17 @@ pub(super) fn update(folders: &[(File, &Notes)]) -> io::Result<()> {
     Ok(())
 }
 
+/// Updates the index of a fresh checkout. `moves` has the status of files before and after they were renamed, which
+/// gives them a new change time.
+pub(crate) fn follow_moves(root: &Path, moves: &[(Stat, Stat)]) -> io::Result<()> {
+    let statuses = moves.iter().map(|(old, new)| (status_of(old), status_of(new)));
+    let moves = Moves::from_iter(statuses.map(|(old, new)| (key(&old), (old, new))));
+    match rewrite(&File::open(root)?, Path::new(".git/index"), &moves, &mut HashMap::new()) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result,
+    }
+}
+
 /// Returns the old and the new status of a noted file, unless an agent has changed it before it was packed.
 fn find_again(root: &File, record: &[u8]) -> Option<(Status, Status)> {
     let (is_packed, rest) = record.split_first()?;

@@ -29,6 +29,7 @@ use self::archive::{BASE_LIST, Packed, remove};
 pub(crate) use self::archive::{check_size, read_optional, read_section, write_section, write_whole};
 pub(crate) use self::caches::CacheOrigin;
 pub(crate) use self::commit::Origin;
+pub(crate) use self::git_index::follow_moves;
 pub(crate) use self::job::{Area, MARK as SEALED_MARK};
 use self::links::LinkedFolder;
 pub(crate) use self::links::{download_conversation, upload_conversation};

@@ -277,3 +277,11 @@ async fn origin_head_exists_if_the_default_branch_was_fetched() {
         );
     }
 }
+
+#[test]
+fn git_finds_no_modified_file_after_a_slow_checkout() {
+    let scene = Scene::new("");
+    scene.sh("cd clone; touch -d yesterday file; git update-index --refresh; sleep 1.1");
+    move_entries(&scene.0.path().join("clone"), &scene.0.path().join("work")).unwrap();
+    assert_eq!(scene.sh("cd work; git fsck; git diff-index --name-only HEAD"), "");
+}
