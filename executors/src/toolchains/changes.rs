@@ -41,9 +41,12 @@ pub(crate) fn changed_copies(
         let since = since.max(fs::metadata(&mark)?.modified()?);
         let listing = Listing::of(open_inside(copies, name, false)?, &["*"], is_cancelled)?;
         let is_changed = listing.entries.iter().any(|(path, file)| {
-            // Python compiles its own library as it runs.
+            // Python compiles its own library as it runs. It makes the folder for that before it writes there.
             let is_compiled = path.iter().any(|part| part == "__pycache__")
-                || listing.entries.contains_key(&path.join("__pycache__"));
+                || listing
+                    .entries
+                    .get(&path.join("__pycache__"))
+                    .is_some_and(|own| own.changed_at >= file.changed_at);
             file.changed_at > since && !is_compiled
         });
         if is_changed {

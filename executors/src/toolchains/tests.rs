@@ -175,3 +175,17 @@ fn a_package_in_a_copy_keeps_the_workspace_from_moving() {
         assert_eq!(check_unchanged(&workspace, since, &|| false).is_ok(), can_move, "{copies}: {file}");
     }
 }
+
+#[tokio::test]
+async fn a_package_that_was_removed_beside_compiled_files_is_noticed() {
+    let parent = tempfile::tempdir().unwrap();
+    let (private, now) = (parent.path().to_owned(), SystemTime::now());
+    let copy = private.join("tools/python-3.12");
+    fs::create_dir_all(copy.join("lib/__pycache__")).unwrap();
+    fs::write(copy.join("lib/six.py"), "").unwrap();
+    tokio::time::sleep(Duration::from_millis(20)).await;
+    fs::remove_file(copy.join("lib/six.py")).unwrap();
+    fs::File::create(copy.with_added_extension(MARK)).unwrap().set_modified(now).unwrap();
+    let workspace = StoredFolder { root: private.join("work"), private, bytes_max: 0 };
+    assert!(check_unchanged(&workspace, SystemTime::UNIX_EPOCH, &|| false).is_err());
+}
