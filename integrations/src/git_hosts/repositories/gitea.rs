@@ -125,6 +125,11 @@ pub(super) fn commit_url(repository: &Repository<'_>, sha: &str) -> Url {
     repository.url(&["git", "commits", sha], &query)
 }
 
+/// Newest first. The default order is by whole seconds, so on PostgreSQL its pages repeat some statuses and lack others.
+pub(super) fn statuses_url(repository: &Repository<'_>, sha: &str) -> Url {
+    repository.url(&["commits", sha, "statuses"], &[("sort", "leastindex")])
+}
+
 pub(super) fn commit(answer: &Value) -> Result<CommitInfo, Malformed> {
     commit_at(answer, "commit")
 }
