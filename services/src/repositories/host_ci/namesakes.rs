@@ -58,6 +58,29 @@ impl HostCi<'_> {
             .await
     }
 
+    /// The files whose jobs may hide each other after a push. `branch` is `None` for a tag.
+    pub(in crate::repositories) async fn namesakes_of_push(
+        self,
+        workflows: &[Workflow],
+        branch: Option<&str>,
+    ) -> Result<Vec<String>, HostError> {
+        self.unless_runs_are_listed(confused(&pushed(workflows, branch), HostFile::shares_job_with)).await
+    }
+
+    /// The files whose jobs may hide each other in some pull request for `target`.
+    pub(super) async fn namesakes_of_requests(
+        self,
+        workflows: &[Workflow],
+        target: &str,
+    ) -> Result<Vec<String>, HostError> {
+        let all = started(workflows.to_vec(), "", target, None);
+        self.unless_runs_are_listed(confused(&all, HostFile::shares_job_with)).await
+    }
+
+    async fn unless_runs_are_listed(self, files: Vec<String>) -> Result<Vec<String>, HostError> {
+        Ok(if files.is_empty() || self.sees_only_names().await? { files } else { Vec::new() })
+    }
+
     async fn sees_only_names(self) -> Result<bool, HostError> {
         if self.remote.kind != HostKind::Gitea {
             return Ok(false);
@@ -94,6 +117,11 @@ fn started(workflows: Vec<Workflow>, branch: &str, target: &str, changed: Option
         Started { workflow, events }
     };
     workflows.into_iter().map(with_events).collect()
+}
+
+fn pushed(workflows: &[Workflow], branch: Option<&str>) -> Vec<Started> {
+    let started = workflows.iter().filter(|workflow| workflow.file.may_start_on_push(branch));
+    started.map(|workflow| Started { workflow: workflow.clone(), events: vec!["push"] }).collect()
 }
 
 /// The files that repeat the name of a job, or that are alike another file with the same event.
@@ -135,6 +163,18 @@ mod tests {
             let all = started(workflows.to_vec(), "topic", "main", Some(&["api".to_owned()]));
             assert_eq!(confused(&all, HostFile::shares_job_with).join(" "), expected, "{other}");
         }
+    }
+
+    #[test]
+    fn only_namesakes_that_the_push_starts_hide_each_other() {
+        let workflows = [("a.yml", "push"), ("b.yml", "{push: {branches: [main]}}"), ("c.yml", "release")];
+        let workflows = workflows.map(|(file, on)| Workflow {
+            path: format!(".gitea/workflows/{file}"),
+            file: HostFile::read(format!("name: CI\non: {on}\njobs: {{test: {{}}}}").as_bytes()),
+        });
+        let hidden =
+            |branch| confused(&pushed(&workflows, Some(branch)), HostFile::shares_job_with).join(" ");
+        assert_eq!([hidden("main"), hidden("topic")], ["a.yml b.yml", ""]);
     }
 
     #[test]

@@ -27,7 +27,8 @@ const WORKFLOWS_KEPT_FOR: Duration = Duration::from_secs(600);
 const ENTRIES_MAX: usize = 10_000;
 const JOBS_MAX: usize = 10;
 const UNREAD: &str = "The host has not told the results of its own workflows. Ask again later.";
-const NOT_STARTED: &str = "The host has not started one of its own workflows for this commit.";
+const NO_RESULT: &str = "The host has not started one of its own workflows for this commit, or keeps one status for \
+                         several jobs of the same name.";
 
 type Rows = Vec<(Verdict, FileVerdictView)>;
 
@@ -118,7 +119,16 @@ impl Repositories {
             return Err(HostError::Unavailable { message: "the quota is low".to_owned(), retry_after: None });
         }
         let checks = ci.checks(sha, None, &[]).await?;
-        let rows = rows_of(&checks, workflows, judged, &repository.settings.default_branch);
+        let mut rows = rows_of(&checks, workflows, judged, &repository.settings.default_branch);
+        let hidden = match &judged.base {
+            Some(target) => ci.namesakes_of_requests(workflows, target).await?,
+            None => ci.namesakes_of_push(workflows, reference.strip_prefix(reference::BRANCHES)).await?,
+        };
+        for (verdict, view) in &mut rows {
+            if *verdict == Verdict::Passed && hidden.iter().any(|file| file == file_name(&view.file)) {
+                (*verdict, view.status) = (Verdict::Unknown, Verdict::Unknown.name().to_owned());
+            }
+        }
         let mut kept = kept.lock();
         kept.retain(|_, known| now < known.read_at + CHECKS_KEPT_FOR);
         if kept.len() < ENTRIES_MAX {
@@ -195,8 +205,7 @@ impl Judged {
             (self.verdict, view.reason) = (Verdict::Passed, None);
         }
         if worst < self.verdict {
-            (self.verdict, view.reason) =
-                (worst, (worst == Verdict::Unknown).then(|| NOT_STARTED.to_owned()));
+            (self.verdict, view.reason) = (worst, (worst == Verdict::Unknown).then(|| NO_RESULT.to_owned()));
         }
         view.status = self.verdict.name().to_owned();
         view.files.extend(rows.into_iter().map(|(_, row)| row));

@@ -7,7 +7,7 @@ use orc_domain::{
     DeliveryVia, GitEvent, GitOrigin, HeadChange, IntakeCommand, Lineage, PendingDelivery, RefChange,
     RuleChange, Text, Timestamp,
 };
-use orc_internal::git_host::{HostError, Remote, SentState, WorkflowRun};
+use orc_internal::git_host::{HostError, HostKind, Remote, SentState, WorkflowRun};
 use serde_json::{Value, json};
 
 use super::{
@@ -143,6 +143,14 @@ impl Turn<'_> {
                 Some(WorkflowRun { state: SentState::Pending, .. }) => gate = Gate::Waits,
                 None if now < created_at + START_WITHIN => gate = Gate::Waits,
                 Some(_) | None => return Ok(Gate::Closed(Lineage::Untested)),
+            }
+        }
+        if matches!(gate, Gate::Open) && !after.is_empty() && remote.kind == HostKind::Gitea {
+            let ci = HostCi { hosts: self.hosts, remote: &remote };
+            let workflows = ci.workflows(&git.sha, |_| true).await?;
+            let hidden = ci.namesakes_of_push(&workflows, git.branch.as_deref()).await?;
+            if after.iter().any(|path| hidden.iter().any(|file| file == file_name(path))) {
+                return Ok(Gate::Closed(Lineage::Untested));
             }
         }
         Ok(gate)

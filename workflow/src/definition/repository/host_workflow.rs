@@ -144,6 +144,15 @@ impl HostFile {
             .is_some_and(|filters| !has_filter(filters, "paths") && takes_push(filters, branch) == Some(true))
     }
 
+    /// `branch` is `None` for a tag.
+    pub fn may_start_on_push(&self, branch: Option<&str>) -> bool {
+        let filters = self.on.as_ref().and_then(|on| filters_of(on, "push"));
+        filters.is_some_and(|filters| match branch {
+            Some(branch) => takes_push(filters, branch) != Some(false),
+            None => has_filter(filters, "tags") || !has_filter(filters, "branches"),
+        })
+    }
+
     /// The secrets that a commit on `branch` gets before a review of its pull request for `target`.
     pub fn exposed_secrets(&self, source: HeadSource<'_>, target: &str) -> BTreeSet<String> {
         let is_started = self.on.as_ref().is_none_or(|on| {
