@@ -134,7 +134,7 @@ impl Turn<'_> {
                 heard.doubt = Some(
                     "a landing ignores the token's own account on its pull request. Use the issue, or another account",
                 );
-            } else if is_for_landing && item.live_run().is_some()
+            } else if is_for_landing && item.live_run().is_some() && heard.doubt != Some(QUOTED)
                 || item.live_run().is_none() && super::commands::starts_file(&heard.comment.body, files)
             {
                 continue;

@@ -48,7 +48,7 @@ impl Order {
     /// Whether this order of the comment releases work, and stands only directly below a quoted line.
     pub(in crate::repositories) fn may_be_quoted(self, body: &str) -> bool {
         let own = without_quotations(body);
-        matches!(self, Order::Retry | Order::Start | Order::Approve)
+        matches!(self, Order::Retry | Order::Start | Order::Approve | Order::Merge)
             && Order::all_in(&own).all(|order| order != self)
     }
 
@@ -121,6 +121,7 @@ mod tests {
             ("> The plan\n\n/orc approve", Approve, false),
             ("> The plan\r\n\r\n/orc approve", Approve, false),
             ("/orc retry\n> It has failed", Retry, false),
+            ("> A guest wrote:\n/orc merge 0123456789ab", Merge, true),
             ("> The plan\n/orc stop", Stop, false),
             ("> The plan\n/orc Split it", Advice, false),
         ] {

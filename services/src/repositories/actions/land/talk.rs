@@ -19,7 +19,7 @@ use super::{
     ledger::{Ledger, STATE_START},
 };
 use crate::repositories::{
-    comment_text::{COMMAND, COMMIT_DIGITS_MIN, cut, is_written_by_orc, prose_lines},
+    comment_text::{COMMAND, COMMIT_DIGITS_MIN, cut, is_written_by_orc, prose_lines, without_quotations},
     work::orders::Order,
     writers::Writers,
 };
@@ -376,7 +376,7 @@ pub(super) fn key_of_advice(advice: &Advice) -> u32 {
 }
 
 fn names_head(body: &str, heads: &[String]) -> bool {
-    commands(body).any(|words| match words.as_slice() {
+    commands(&without_quotations(body)).any(|words| match words.as_slice() {
         ["merge", digits] => {
             digits.len() >= COMMIT_DIGITS_MIN && heads.iter().any(|head| head.starts_with(*digits))
         }
