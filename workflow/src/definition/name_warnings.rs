@@ -56,7 +56,7 @@ pub(super) fn check_undeclared(reader: &mut Reader<'_>, used: &Use, ids: &Ids) {
         message
     } else if used.follows_hyphen && reader.report.is_of_repository {
         format!(
-            "`-{name}` is a subtraction: write `_{name}` if the name has an underscore, or else the form `outputs['a-b']`"
+            "`-{name}` is a subtraction: check the spelling of the name before it. A name with a hyphen needs brackets, as in `outputs['a-b']`"
         )
     } else if meant.is_some() || reader.report.is_of_repository {
         let suggestion = match meant {

@@ -26,6 +26,7 @@ const SERVERS: [&[&str]; 12] = [
     &["python3", "-m", "http.server"],
 ];
 const OF_ENVIRONMENT: [&str; 8] = ["python", "python3", "pip", "pytest", "tox", "mypy", "ruff", "flake8"];
+const REPORT_OPTIONS: [&str; 4] = ["--junitxml", "--junit-xml", "--junitfile", "--log-junit"];
 /// The programs that look for their project in the current folder.
 const OF_PROJECT: [&str; 9] = ["npm", "npx", "yarn", "pnpm", "cargo", "go", "make", "mvn", "terraform"];
 /// The first words of commands that start something outside the step, and of those that remove it.
@@ -66,6 +67,7 @@ pub(super) fn check(
     let mut warnings: Vec<String> = text.commands.iter().filter_map(slip).collect();
     let (earlier, mut is_active) = (&mut reader.earlier_scripts, false);
     let commands = Vec::from_iter(text.commands.iter().map(Command::words));
+    warnings.extend(other_report(step, text));
     warnings.extend(earlier.left_folder(&commands).filter(|_| step.get("workdir").is_none()));
     warnings.extend(earlier.late_removal(&commands).filter(|_| !own.is_cleanup && step.get("if").is_none()));
     earlier.has_extended_path |=
@@ -167,6 +169,23 @@ pub(super) fn check_files(reader: &mut Reader<'_>, step: &Node, script: &Node, t
         );
         reader.report.advise(script, &warning);
     }
+}
+
+/// Describes a test report that the script writes to another path than the step reads.
+fn other_report(step: &Node, text: &ShellText) -> Option<String> {
+    let is_plain = |path: &&str| path.chars().all(|sign| is_of_name(sign) || "./-".contains(sign));
+    let read = step.get("reports")?.get("junit")?.text().filter(is_plain)?.trim_start_matches("./");
+    let words = text.commands.iter().flat_map(|command| command.written.split([' ', '=', '"', '\'']));
+    let words =
+        Vec::from_iter(words.filter(|word| !word.is_empty()).map(|word| word.trim_start_matches("./")));
+    let [_, written] = words.array_windows().find(|[option, _]| REPORT_OPTIONS.contains(option))?;
+    // The report may be moved, or the step may read its whole folder.
+    let may_match = words.contains(&"cd") || words.iter().any(|word| word.starts_with(read));
+    (is_plain(written) && !may_match).then(|| {
+        format!(
+            "the script writes its report to `{written}`, but `reports` names `{read}`: use one path for both"
+        )
+    })
 }
 
 fn slip(command: &Command) -> Option<String> {

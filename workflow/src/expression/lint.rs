@@ -199,6 +199,9 @@ impl Lint<'_> {
         let text = quoted(literal).filter(|text| !["", "null"].contains(text));
         let (Some(Path { names, .. }), Some(text)) = (path, text) else { return };
         let name = names.join(".");
+        if self.around.has_git && name == "trigger.event" {
+            self.found.guesses.extend(misspelled_event(text));
+        }
         let values: Option<Vec<String>> = match shape(&names, self.around.has_git) {
             Shape::OneOf(values) => Some(values.iter().copied().map(str::to_owned).collect()),
             Shape::GitRef if text.contains('*') => {
@@ -235,6 +238,14 @@ fn is_described(root: &str, has_git: bool) -> bool {
 
 fn shape(path: &[String], has_git: bool) -> Shape {
     if is_described(&path[0], has_git) { shape_of(path).unwrap_or(Shape::Free) } else { Shape::Free }
+}
+
+/// The trigger is `pullRequest`, but its event is `pull_request`.
+fn misspelled_event(text: &str) -> Option<String> {
+    let Ok(Shape::OneOf(events)) = shape_of(&["git", "event"].map(str::to_owned)) else { return None };
+    let plain = |name: &str| name.to_lowercase().replace(['_', '-'], "");
+    let meant = events.iter().find(|event| **event != text && plain(event) == plain(text))?;
+    Some(format!("`trigger.event` is never `{text}`: write `{meant}`"))
 }
 
 fn is_no_boolean(shape: Shape) -> bool {

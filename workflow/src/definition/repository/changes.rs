@@ -247,6 +247,8 @@ fn glob(pattern: &str) -> Result<Glob, String> {
         return Err(format!("it is longer than {PATTERN_BYTES_MAX} bytes"));
     } else if template::has_any(pattern) {
         "it cannot contain an expression"
+    } else if pattern.starts_with("/^") || pattern.ends_with("$/") {
+        "regular expressions are not supported, so write `*` for any text, as in `release-*`"
     } else if pattern.split('/').any(|part| matches!(part, "" | "." | "..")) {
         "write a path from the root of the repository, such as `docs/**`"
     } else if pattern.split(['/', '{', ',', '}']).any(|part| part.contains("**") && part != "**") {

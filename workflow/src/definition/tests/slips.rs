@@ -122,12 +122,14 @@ fn a_setting_that_cannot_have_its_effect_gets_a_warning() {
 }
 
 #[test]
-fn an_operator_that_the_author_did_not_mean_is_explained() {
+fn an_expression_that_the_author_did_not_mean_is_explained() {
     check_field(
         REPOSITORY,
         "if",
         &[
             ("steps.a.outputs.image-tag == 'a'", "`-tag` is a subtraction"),
+            ("trigger.event == 'pullRequest'", "write `pull_request`"),
+            ("trigger.event == 'pull_request'", ""),
             ("git.branch == 'main' || 'staging'", "`git.branch in ['main', 'staging']`"),
         ],
     );
@@ -137,4 +139,19 @@ fn an_operator_that_the_author_did_not_mean_is_explained() {
 fn the_address_of_a_failed_job_of_the_host_is_a_known_name() {
     let top = "checkout: true\ntriggers: { failure: { file: .github/workflows/ci.yml } }";
     check(top, &[("- { run: x, env: { URL: '${{ trigger.failure.url }}' } }", "")]);
+}
+
+#[test]
+fn a_report_at_another_path_gets_a_warning() {
+    let step = |script: &str, path: &str| format!("- {{ run: '{script}', reports: {{ junit: '{path}' }} }}");
+    check(
+        REPOSITORY,
+        &[
+            (&step("pytest --junitxml=out/junit.xml", "junit.xml"), "`out/junit.xml`"),
+            (&step("pytest --junitxml ./junit.xml", "junit.xml"), ""),
+            (&step("pytest --junitxml=out/junit.xml", "out/*.xml"), ""),
+            (&step("pytest --junitxml=a.xml; mv a.xml junit.xml", "junit.xml"), ""),
+            (&step("cd api; pytest --junitxml=junit.xml", "api/junit.xml"), ""),
+        ],
+    );
 }
