@@ -21,6 +21,7 @@ from processes import PATIENCE, Failed, Processes
 VERSION = "1.25.5"  # as in .ci/run
 INSTALLED = "/opt/orc-gitea/bin/gitea"
 DOWNLOAD_S_MAX = 900
+UNPRIVILEGED_ACCOUNT = "nobody"  # Every Linux has an account of this name.
 # Gitea's defaults listen on all interfaces, let strangers register, and look for updates and avatars.
 SETTINGS = """
 RUN_USER = {user}
@@ -86,25 +87,32 @@ class Installation:
     """Prepares an empty folder for a server. Run each command of `setup` with `variables`, and then start `serve`."""
 
     def __init__(self, program: Path, gitea: Gitea, folder: Path) -> None:
-        account, settings = pwd.getpwuid(os.geteuid()), folder / "app.ini"
-        settings.touch()
-        command = [str(program), "--config", str(settings)]
-        if account.pw_uid == 0:
-            # Gitea refuses to run as root.
-            account = pwd.getpwnam("nobody")
-            # The other account may be unable to enter the folder of the program, such as root's cache.
-            command[0] = shutil.copy(program, str(folder / "gitea"))
-            for path in (folder, *folder.iterdir()):
-                os.chown(path, account.pw_uid, account.pw_gid)
-            switch = [f"--reuid={account.pw_uid}", f"--regid={account.pw_gid}", "--clear-groups", "--pdeathsig=keep"]
-            command = ["setpriv", *switch, *command]
+        account, settings = server_account(), folder / "app.ini"
         place = {"user": account.pw_name, "folder": folder, "address": gitea.address, "port": gitea.port}
         settings.write_text(SETTINGS.format_map(place))
-        command = ["env", f"--chdir={folder}", *command]
+        start = [str(program)] if account.pw_uid == os.geteuid() else hand_over(program, folder, account)
+        command = ["env", f"--chdir={folder}", *start, "--config", str(settings)]
         admin = ["--admin", "--username=dev", f"--password={gitea.password}", "--email=dev@example.test"]
         self.variables = {"HOME": str(folder), "TMPDIR": str(folder), "USER": account.pw_name}
         self.setup = [[*command, "migrate"], [*command, "admin", "user", "create", *admin]]
         self.serve = [*command, "web"]
+
+
+def server_account() -> pwd.struct_passwd:
+    """Gitea refuses to run as root."""
+    if os.geteuid() == 0:
+        return pwd.getpwnam(UNPRIVILEGED_ACCOUNT)
+    return pwd.getpwuid(os.geteuid())
+
+
+def hand_over(program: Path, folder: Path, account: pwd.struct_passwd) -> list[str]:
+    """Gives the folder to another account, and returns the command that starts the program under that account."""
+    # That account may be unable to enter the folder of the program, such as root's cache.
+    copy = shutil.copy(program, str(folder / "gitea"))
+    for path in (folder, *folder.iterdir()):
+        os.chown(path, account.pw_uid, account.pw_gid)
+    switch = [f"--reuid={account.pw_uid}", f"--regid={account.pw_gid}", "--clear-groups", "--pdeathsig=keep"]
+    return ["setpriv", *switch, copy]
 
 
 @contextmanager
