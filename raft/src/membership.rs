@@ -50,6 +50,13 @@ pub fn is_quorum(membership: &Membership, nodes: &BTreeSet<u64>) -> bool {
     membership.get_joint_config().iter().all(|voters| voters.intersection(nodes).count() * 2 > voters.len())
 }
 
+/// Whether the vote of `node` counts in every majority. While a learner is being promoted, an election still needs a
+/// majority of the old voters, so its vote cannot make up for the loss of one of them.
+pub fn has_full_vote(membership: &Membership, node: u64) -> bool {
+    membership.voter_ids().any(|voter| voter == node)
+        && membership.get_joint_config().iter().all(|voters| voters.contains(&node))
+}
+
 /// The voter at whose address a learner has joined, as a replacement for a lost disk does. The address does not prove
 /// that the voter is dead, so the learner waits until that voter is removed or has moved. See decision 114.
 pub fn predecessor(membership: &Membership, learner: u64) -> Option<u64> {
@@ -473,4 +480,22 @@ fn lag(metrics: &RaftMetrics, node: u64) -> Option<u64> {
 /// The index of the last entry that a node has acknowledged.
 fn matched(metrics: &RaftMetrics, node: u64) -> Option<u64> {
     metrics.replication.as_ref()?.get(&node)?.map(|id| id.index)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_has_no_full_vote_until_its_promotion_is_complete() {
+        let full_voters = |configs: &[&[u64]]| {
+            let configs = configs.iter().map(|voters| voters.iter().copied().collect()).collect();
+            let membership = Membership::new(configs, ());
+            Vec::from_iter((1..=3).filter(|node| has_full_vote(&membership, *node)))
+        };
+        assert!(full_voters(&[]).is_empty());
+        assert_eq!(full_voters(&[&[1, 2]]), [1, 2]);
+        assert_eq!(full_voters(&[&[1, 2], &[1, 2, 3]]), [1, 2]);
+        assert_eq!(full_voters(&[&[1, 2, 3]]), [1, 2, 3]);
+    }
 }

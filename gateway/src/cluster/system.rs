@@ -47,7 +47,7 @@ pub async fn readyz(gateway: Arc<Gateway>, call: Call) -> Answered {
             format!("this node has the address of {voter}, and no vote: {remedy}"),
         );
     }
-    if !gateway.cluster.replica().voters().contains(&gateway.cluster.node()) {
+    if !gateway.cluster.replica().has_full_vote() {
         return refuse(codes::NOT_READY, "this node has no vote yet".to_owned());
     }
     let progress = gateway.cluster.replica().progress().await;

@@ -51,7 +51,7 @@ pub use self::{
 };
 use crate::{
     backup::{Backup, BackupError},
-    membership::{Change, MembershipError, Replacement, displaced, predecessor},
+    membership::{Change, MembershipError, Replacement, displaced, has_full_vote, predecessor},
     phases::Phases,
     reads::{ReadIndex, SharedRead},
     status::{ClusterStatus, NodeStatus},
@@ -219,6 +219,12 @@ impl Replica {
     pub fn voters(&self) -> Vec<NodeId> {
         let stored = self.inner.core.raft.server_metrics().borrow().membership_config.clone();
         stored.voter_ids().map(NodeId).collect()
+    }
+
+    /// Whether this node is a voter whose promotion is complete.
+    pub fn has_full_vote(&self) -> bool {
+        let stored = self.inner.core.raft.server_metrics().borrow().membership_config.clone();
+        has_full_vote(stored.membership(), self.node().0)
     }
 
     /// The voter whose address this node has taken. This node stays a learner while there is one.
