@@ -8,7 +8,7 @@ use orc_domain::{Definition, StepDef, StepKind};
 use super::{
     duration::{duration_of_value, format_duration},
     error::Report,
-    names::inner_steps,
+    names::{inner_steps, with_inner_steps},
     read::Reader,
     repository::TIMEOUT,
     step::Draft,
@@ -81,7 +81,7 @@ pub(super) fn warn_of_jobs(report: &mut Report, root: &Node, steps: &[Draft<'_>]
     if let Some((node, timeout)) = defaults.filter(|(_, timeout)| *timeout > limit) {
         warn_of_run_limit(report, node, timeout, limit);
     }
-    for step in steps.iter().flat_map(|step| inner_steps(step).into_iter().chain([step])) {
+    for step in steps.iter().flat_map(with_inner_steps) {
         let does_work = has(step, &["run", "agent", "steps", "parallel", "uses"]);
         let Some((node, timeout)) = timeout_of(step.node).filter(|_| does_work) else { continue };
         // A wrapped step shares its node with the step inside.
@@ -132,8 +132,8 @@ fn warn_of_missed_failure(report: &mut Report, step: &Draft<'_>, steps: &[Draft<
     }
     for needed in steps.iter().filter(|other| step.needs.iter().any(|(_, id)| *id == other.id)) {
         let id = &needed.id;
-        let has_limit = needed.options.timeout < limit
-            || inner_steps(needed).into_iter().chain([needed]).any(|one| has(one, &["timeout"]));
+        let has_limit =
+            needed.options.timeout < limit || with_inner_steps(needed).any(|one| has(one, &["timeout"]));
         let warning = if condition.contains(&format!("steps.{id}.conclusion == 'failure'"))
             && !condition.contains("timed_out")
         {

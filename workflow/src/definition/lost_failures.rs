@@ -69,8 +69,7 @@ pub(super) fn excused_tests(text: &ShellText) -> Option<String> {
 
 /// The words that show that a command runs tests.
 pub(super) fn test_command(command: &Command) -> Option<String> {
-    let words = command.words();
-    TESTS.into_iter().find(|known| words.starts_with(known)).map(|known| known.join(" "))
+    command.beginning_among(&TESTS)
 }
 
 fn has_errexit(option: &str, sign: char) -> bool {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{
     error::Report,
-    names::{Ids, ROOTS, Use, inner_steps},
+    names::{Ids, ROOTS, Use, with_inner_steps},
     read::Reader,
     shell_text::ShellText,
     step::Draft,
@@ -98,8 +98,7 @@ pub(super) struct Writes {
 impl Writes {
     pub(super) fn of(step: &Draft<'_>) -> Writes {
         let mut variables = BTreeSet::new();
-        let scripts =
-            inner_steps(step).into_iter().chain([step]).filter_map(|one| script_with(one, "ORC_ENV"));
+        let scripts = with_inner_steps(step).filter_map(|one| script_with(one, "ORC_ENV"));
         for text in scripts.map(ShellText::of) {
             variables.extend(text.written_to("ORC_ENV").into_iter().map(|(name, _)| name.to_owned()));
         }

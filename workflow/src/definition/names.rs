@@ -289,6 +289,11 @@ pub(super) fn inner_steps<'d, 'n>(step: &'d Draft<'n>) -> Vec<&'d Draft<'n>> {
         .collect()
 }
 
+/// The steps inside `step`, and then `step` itself.
+pub(super) fn with_inner_steps<'d, 'n>(step: &'d Draft<'n>) -> impl Iterator<Item = &'d Draft<'n>> {
+    inner_steps(step).into_iter().chain([step])
+}
+
 fn declared_outputs(step: &Draft<'_>) -> Vec<String> {
     // A `stop` may replace the outputs of a block with others.
     let may_stop =

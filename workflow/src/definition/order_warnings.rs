@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{error::Report, names::inner_steps, step::Draft, tree::Node};
+use super::{error::Report, names::with_inner_steps, step::Draft, tree::Node};
 
 /// One `needs` turns a whole sequence into a graph. Call this for a list without a `mode`.
 pub(super) fn check_inferred_graph(report: &mut Report, steps: &[Draft<'_>]) {
@@ -38,7 +38,7 @@ fn is_independent_job(step: &Draft<'_>) -> bool {
     let has = |fields: &[&str]| fields.iter().any(|field| step.node.get(field).is_some());
     has(&["steps", "matrix", "image"])
         && !has(&["needs", "environment", "manual"])
-        && !inner_steps(step).into_iter().chain([step]).any(reads_other_step)
+        && !with_inner_steps(step).any(reads_other_step)
 }
 
 fn reads_other_step(step: &Draft<'_>) -> bool {
@@ -53,7 +53,7 @@ fn share_image(one: &Draft<'_>, other: &Draft<'_>) -> bool {
 
 /// Warns about an `if` that tests for the failure of a step, but cannot start its own step after one.
 pub(super) fn warn_of_unreachable_handlers(report: &mut Report, root: &Node, steps: &[Draft<'_>]) {
-    let all = Vec::from_iter(steps.iter().flat_map(|step| inner_steps(step).into_iter().chain([step])));
+    let all = Vec::from_iter(steps.iter().flat_map(with_inner_steps));
     let mut nodes = all.iter().map(|step| step.node).chain(root.get("defaults"));
     if nodes.any(|node| node.get("continueOnError").or(node.get("join")).is_some()) {
         return;

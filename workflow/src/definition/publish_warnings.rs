@@ -7,7 +7,7 @@ use super::{
     error::Report,
     inherit::Defaults,
     lost_failures::test_command,
-    names::inner_steps,
+    names::with_inner_steps,
     shell_text::{Command, ShellText},
     step::Draft,
     tree::{Node, Value},
@@ -87,6 +87,13 @@ pub(super) fn check_deployments(report: &mut Report, root: &Node, steps: &[Draft
     };
     let deployments = Vec::from_iter(steps.iter().filter(deploys).take(EXAMINED_MAX));
     let Some(first) = deployments.first() else { return };
+    check_gate(report, root, steps, first);
+    if mode != Mode::Sequence {
+        check_tests_come_first(report, steps, &deployments);
+    }
+}
+
+fn check_gate(report: &mut Report, root: &Node, steps: &[Draft<'_>], first: &Draft<'_>) {
     let has_gate = |node: &Node| GATES.iter().any(|field| node.get(field).is_some());
     if root.get("triggers").is_some_and(|all| all.get("pullRequest").is_some())
         && !steps.iter().flat_map(nodes_of).any(has_gate)
@@ -95,9 +102,9 @@ pub(super) fn check_deployments(report: &mut Report, root: &Node, steps: &[Draft
             format!("`{}` also runs for each pull request: write `if: git.branch == 'main'`", first.id);
         report.advise(first.node, &warning);
     }
-    if mode == Mode::Sequence {
-        return;
-    }
+}
+
+fn check_tests_come_first(report: &mut Report, steps: &[Draft<'_>], deployments: &[&Draft<'_>]) {
     let is_test = |step: &&Draft<'_>| {
         ["if", "manual", "continueOnError"].iter().all(|field| step.node.get(field).is_none())
             && scripts_of(step).any(runs_tests)
@@ -122,7 +129,7 @@ fn runs_tests(script: &str) -> bool {
 }
 
 fn nodes_of<'d>(step: &'d Draft<'_>) -> impl Iterator<Item = &'d Node> {
-    inner_steps(step).into_iter().chain([step]).map(|step| step.node)
+    with_inner_steps(step).map(|step| step.node)
 }
 
 fn scripts_of<'d>(step: &'d Draft<'_>) -> impl Iterator<Item = &'d str> {
@@ -155,7 +162,7 @@ fn publisher(command: &Command) -> Option<String> {
     if stem.is_some_and(|stem| PROGRAMS.contains(&stem)) {
         return Some(program.to_owned());
     }
-    COMMANDS.into_iter().find(|known| words.starts_with(known)).map(|known| known.join(" "))
+    command.beginning_among(&COMMANDS)
 }
 
 fn pushes_to_origin(command: &Command) -> bool {

@@ -206,8 +206,8 @@ fn slip(command: &Command) -> Option<String> {
             Some(format!("`{program} install` may ask a question, and then fails without a terminal: add `-y`"))
         }
         _ if command.code.contains('&') => None,
-        _ => SERVERS.into_iter().find(|server| words.starts_with(server)).map(|server| {
-            format!("`{}` usually runs until it is stopped, so later commands never start: declare it in `services`", server.join(" "))
+        _ => command.beginning_among(&SERVERS).map(|server| {
+            format!("`{server}` usually runs until it is stopped, so later commands never start: declare it in `services`")
         }),
     }
 }

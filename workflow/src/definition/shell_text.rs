@@ -47,6 +47,12 @@ impl Command {
         self.code.split_whitespace().skip_while(|word| KEYWORDS.contains(word)).collect()
     }
 
+    /// The first of the `known` lists of words that the command begins with.
+    pub(super) fn beginning_among(&self, known: &[&[&str]]) -> Option<String> {
+        let words = self.words();
+        known.iter().find(|beginning| words.starts_with(beginning)).map(|beginning| beginning.join(" "))
+    }
+
     /// The reserved words before the program.
     pub(super) fn keywords(&self) -> impl Iterator<Item = &str> {
         self.code.split_whitespace().take_while(|word| KEYWORDS.contains(word))
