@@ -8,14 +8,14 @@ cd "$(dirname "$0")/.."
 seconds="${SECONDS_EACH:-60}"
 targets=("$@")
 [ ${#targets[@]} -gt 0 ] || targets=(expression cron frames message batch row cluster_key certificate workflow body credential
-  script_file delivery git_packets model_answer acp)
+  tracker_text host_workflow script_file job_log git_index delivery git_packets issue_links pod model_answer acp)
 command -v cargo-fuzz >/dev/null || cargo install cargo-fuzz --locked
 # Lets the stable compiler accept cargo-fuzz's nightly flags. Coverage needs no other nightly feature.
 export RUSTC_BOOTSTRAP=1
 fuzz() {
   case "$1" in
-    workflow | body | credential) feature=node ;;
-    script_file | delivery | git_packets | model_answer | acp) feature=outside ;;
+    workflow | body | credential | tracker_text | host_workflow) feature=node ;;
+    script_file | job_log | git_index | delivery | git_packets | issue_links | pod | model_answer | acp) feature=outside ;;
     *) feature=cluster ;;
   esac
   cargo fuzz run --fuzz-dir tests/fuzz --sanitizer none --features "$feature" "$@"

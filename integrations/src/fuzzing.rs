@@ -1,5 +1,5 @@
-//! The entry points through which fuzz targets reach the parsers of Git hosts' messages. Each one panics if a
-//! parser breaks one of its rules.
+//! The entry points through which fuzz targets reach the parsers of other systems' messages. Each one panics if
+//! a parser breaks one of its rules.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,11 @@ use orc_internal::{
 };
 use serde::de::IgnoredAny;
 
-use crate::git_hosts::{Hosts, fuzz_ancestry, fuzz_refs};
+use crate::{
+    git_hosts::{Hosts, fuzz_ancestry, fuzz_pictures, fuzz_refs},
+    kubernetes::status::fuzz_pod,
+    linear::tracker::markers::from_links,
+};
 
 const LINE_LENGTH_MAX: usize = 200;
 
@@ -17,6 +21,22 @@ const LINE_LENGTH_MAX: usize = 200;
 pub fn git_packets(bytes: &[u8]) {
     fuzz_refs(bytes);
     fuzz_ancestry(bytes);
+}
+
+/// Parses the bytes as a pod that Kubernetes has listed.
+pub fn pod(bytes: &[u8]) {
+    if let Ok(pod) = serde_json::from_slice(bytes) {
+        fuzz_pod(&pod);
+    }
+}
+
+/// Reads the links in the text of an issue.
+pub fn issue_links(text: &str) {
+    fuzz_pictures(text);
+    for line in text.lines() {
+        let read = from_links(line);
+        assert!(read == line || (read.starts_with("<!-- orc") && !read.contains('\n')), "{read:?}");
+    }
 }
 
 /// Parses the bytes as a delivery of each host. The first line names the event, and the rest is the body.
@@ -107,6 +127,8 @@ mod tests {
         for (_, bytes) in corpus("git_packets") {
             (0..=bytes.len()).for_each(|length| git_packets(&bytes[..length]));
         }
+        corpus("pod").iter().for_each(|(_, bytes)| pod(bytes));
+        corpus("issue_links").iter().for_each(|(_, bytes)| issue_links(&String::from_utf8_lossy(bytes)));
         corpus("delivery").iter().for_each(|(_, bytes)| delivery(bytes));
     }
 

@@ -1,7 +1,7 @@
 //! Entry points through which the fuzz targets reach the parsers.
 
 use orc_domain::ClusterConfig;
-
+pub use orc_services::repositories::fuzzing::{host_workflow, tracker_text};
 use orc_workflow::definition::Compiler;
 
 /// Compiles the text as a workflow file.

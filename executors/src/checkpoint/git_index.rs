@@ -251,3 +251,17 @@ fn status_of(stat: &Stat) -> Status {
 fn key(status: &Status) -> Key {
     [status[MODIFIED], status[INODE], status[SIZE]]
 }
+
+/// Rewrites the bytes as an index whose files have all moved, and as one whose files have stayed.
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) fn fuzz_index(index: &[u8]) {
+    if index.len() < CHECKSUM_LENGTHS[1] {
+        return;
+    }
+    let moves = |now: fn(Status) -> Status| {
+        Moves::from_iter(statuses(index).map(|(_, status)| (key(&status), (status, now(status)))))
+    };
+    let renamed = HashMap::from(CHECKSUM_LENGTHS.map(|length| (vec![0; length], vec![1; length])));
+    assert_eq!(updated(index, &moves(|_| [[7; 4]; 10]), &renamed).len(), index.len());
+    assert_eq!(updated(index, &moves(|status| status), &HashMap::new()), index);
+}

@@ -30,6 +30,8 @@ pub(crate) use self::archive::{check_size, read_optional, read_section, write_se
 pub(crate) use self::caches::CacheOrigin;
 pub(crate) use self::commit::Origin;
 pub(crate) use self::git_index::follow_moves;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) use self::git_index::fuzz_index;
 pub(crate) use self::job::{Area, MARK as SEALED_MARK};
 use self::links::LinkedFolder;
 pub(crate) use self::links::{download_conversation, upload_conversation};

@@ -28,7 +28,7 @@ use host::Api;
 pub(crate) use repositories::locate::{api_url, locate};
 pub use repositories::{Hosts, RepositoryCopy};
 #[cfg(any(test, feature = "fuzzing"))]
-pub(crate) use repositories::{fuzz_ancestry, fuzz_refs};
+pub(crate) use repositories::{fuzz_ancestry, fuzz_pictures, fuzz_refs};
 use selection::Selection;
 
 #[derive(Debug, clap::Subcommand)]

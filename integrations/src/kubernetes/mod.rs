@@ -3,7 +3,7 @@
 mod api;
 mod pod;
 mod reconcile;
-mod status;
+pub(crate) mod status;
 
 use std::{path::PathBuf, pin::pin};
 

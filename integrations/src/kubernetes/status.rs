@@ -299,3 +299,16 @@ fn list(value: &Value) -> std::slice::Iter<'_, Value> {
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
+
+/// Reports the pod twice, with and without a worker. A changing report would be a write to the cluster for each list.
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) fn fuzz_pod(pod: &Value) {
+    for has_worker in [false, true] {
+        let (mut history, now) = (History::default(), Instant::now());
+        let mut report = history.report(pod, has_worker, now);
+        assert_eq!(history.report(pod, has_worker, now), report);
+        end_if_outdated(&mut report, pod, has_worker, "1");
+        history.report(pod, has_worker, now + CONNECT_WITHIN + REMOVAL_WITHIN);
+        assert_ne!(history.report_missing().state, ClaimState::Live);
+    }
+}

@@ -10,6 +10,8 @@ mod copies;
 mod deliveries;
 mod diagnosis;
 mod disk;
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzzing;
 mod host_ci;
 mod inputs;
 pub mod intake;

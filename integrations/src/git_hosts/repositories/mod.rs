@@ -72,7 +72,7 @@ pub(crate) use pictures::fetch as fetch_picture;
 use plain::Mirrors;
 use rest::Repository;
 #[cfg(any(test, feature = "fuzzing"))]
-pub(crate) use {ancestry::fuzz_ancestry, refs::fuzz_refs};
+pub(crate) use {ancestry::fuzz_ancestry, pictures::fuzz_pictures, refs::fuzz_refs};
 
 const TEXT_LENGTH_MAX: usize = 200;
 const SKIP_MARKS: [&str; 4] = ["[skip ci]", "[ci skip]", "[no ci]", "[skip orc]"];

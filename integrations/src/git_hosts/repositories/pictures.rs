@@ -113,6 +113,17 @@ fn signed_address(page: &str, id: &str) -> Option<String> {
     sources.find(|source| source.contains(id)).map(|source| source.replace("&amp;", "&"))
 }
 
+/// Checks that no link of the text leads a request out of the folder of attachments.
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) fn fuzz_pictures(text: &str) {
+    for service in [Service::Gitea, Service::GitHub, Service::GitLab] {
+        for id in Picture::addresses(text, |_| true).into_iter().filter_map(|word| id_in(service, word)) {
+            assert!(id.split('/').all(|part| !["", ".", ".."].contains(&part)), "{id}");
+            signed_address(text, id);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -12,7 +12,7 @@ pub(super) fn to_links(text: &str) -> String {
     text.lines().map(link).collect::<Vec<String>>().join("\n")
 }
 
-pub(super) fn from_links(text: &str) -> String {
+pub(crate) fn from_links(text: &str) -> String {
     text.lines()
         .map(|line| marker_in(line).unwrap_or_else(|| line.to_owned()))
         .collect::<Vec<String>>()

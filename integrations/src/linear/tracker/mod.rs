@@ -9,7 +9,7 @@
 //! | accounts with write access | members, who are neither guests nor apps |
 //! | an event for each label | a history without the first three minutes. An earlier label counts as the creator's |
 
-mod markers;
+pub(crate) mod markers;
 mod reads;
 mod writes;
 

@@ -38,6 +38,8 @@ use sha2::{Digest, Sha256};
 use super::{Repositories, RepositoryError, host_ci::HostCi};
 use crate::{Proposer, render::masks::RunMasks, replica::Cluster, task_logs::TaskLogs};
 pub(super) use land::{commands::is_left_to_agent, reviewers::is_merge_of_queue};
+#[cfg(any(test, feature = "fuzzing"))]
+pub(super) use plan::fuzz_draft;
 pub use pull_request::BuiltCommit;
 pub(super) use reasons::LastReasons;
 pub(super) use review::{has_review, trigger_marker};

@@ -130,6 +130,15 @@ fn cycle(open: &[DraftTask]) -> String {
     unreachable!("a task without an open blocker would have been sorted")
 }
 
+/// Reads the value as a planner's answer, and checks that each accepted task comes after its blockers.
+#[cfg(any(test, feature = "fuzzing"))]
+pub(in crate::repositories) fn fuzz_draft(tasks: Value) {
+    let Ok(Draft(sorted)) = Draft::read(tasks, &[], 0, "#") else { return };
+    for (place, task) in sorted.iter().enumerate() {
+        assert!(task.after().all(|id| sorted[..place].iter().any(|earlier| earlier.id == id)), "{sorted:?}");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

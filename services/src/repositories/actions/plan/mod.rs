@@ -26,6 +26,8 @@ mod draft;
 mod table;
 mod write;
 
+#[cfg(any(test, feature = "fuzzing"))]
+pub(in crate::repositories) use draft::fuzz_draft;
 use orc_api::repo_actions::PLAN;
 use orc_domain::{
     Plan, PlanFeedback, Rights, Role, RoundCause, RoundNote, RunId, State, StepNote, Text, WaitsOn,
