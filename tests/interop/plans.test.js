@@ -42,6 +42,22 @@ describe("plans", { concurrency: true }, () => {
     });
   }
 
+  describe("what people see and change on Gitea", { concurrency: false }, () => {
+    const shared = {};
+    before(async () => Object.assign(shared, await connect("gitea", "bot")));
+
+    test("the approver sees the titles of links, and a text that stays hidden goes back to the planner", async () => {
+      const { site, agent } = shared;
+      const answer = (body) => ({ text: JSON.stringify({ tasks: [{ id: "a", title: "Hidden a", body }] }) });
+      const body = '# Steps {title="word1"}\n\nSee [this](/a "word2"), ![word3](/b.png), [](word4) and [[that|word5]].';
+      await propose(shared, "Hidden", answer("| a |\n|---|\n| b | word0 |"), answer(body));
+      const [task] = await tasksOf(site, "Hidden");
+      const { text } = await site.host.gitea.request("POST", "/markup", { Text: task.body, Mode: "comment" });
+      assert.deepEqual(text.replaceAll(/<[^>]*>/g, "").match(/word\d/g), ["word1", "word2", "word3", "word4", "word5"]);
+      assert.match(agent.rounds("Hidden")[1].prompt, /has a row with more cells than its table/);
+    });
+  });
+
   test("a lost answer to the creation of a task doubles no issue", async () => {
     const shared = await connect("github", "hub/lost");
     const { double } = shared.site.host;

@@ -7,6 +7,7 @@ use orc_internal::{commit_status::one_line, git_host::Issue};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::visible::{hidden_part, visible};
 use crate::repositories::work::issue_facts;
 
 const TASKS_MAX: usize = 50;
@@ -88,7 +89,7 @@ impl DraftTask {
     fn check(&self, prefix: &str) -> Result<(), String> {
         let DraftTask { id, title, body, .. } = self;
         // The leader reads the lines of a task like those of any issue.
-        let issue = Issue { body: body.clone(), ..Issue::default() };
+        let issue = Issue { body: visible(body), ..Issue::default() };
         let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
         let mistake = if !(1..=ID_BYTES_MAX).contains(&id.len()) || !id.bytes().all(is_legal) {
             format!("needs an id of 1 to {ID_BYTES_MAX} letters, digits, `-` and `_`")
@@ -102,6 +103,8 @@ impl DraftTask {
             "has a line or a heading `Branch`, which would change its target: leave that out".to_owned()
         } else if !issue_facts::named_blockers(&issue, prefix).others.is_empty() {
             "has a `Blocked by` that names no issue of the tracker: use only `after` for the order".to_owned()
+        } else if let Some(part) = hidden_part(title).or_else(|| hidden_part(body)) {
+            format!("has {part}")
         } else if self.priority.is_some() && self.priority().is_none() {
             "needs the priority `low`, `normal`, `high` or `urgent`".to_owned()
         } else {
@@ -179,6 +182,7 @@ mod tests {
     fn a_line_that_would_hold_or_redirect_a_task_goes_back_to_the_planner() {
         for (body, is_valid) in [
             ("**Branch:** `feat/a`", false),
+            ("<!--\nBranch: old\n-->", false),
             ("**Blocked by:** schema", false),
             ("## Blocked by\n- T-1", false),
             ("Blocked by #7", true),

@@ -24,6 +24,7 @@
 mod approve;
 mod draft;
 mod table;
+mod visible;
 mod write;
 
 #[cfg(any(test, feature = "fuzzing"))]
