@@ -8,7 +8,7 @@ import { scope } from "./cluster.js";
 import { refusal } from "./github/server.js";
 import { until } from "./backlogs/backlog.js";
 import { propose, tasksOf, testPlans } from "./backlogs/plans.js";
-import { FILES, planOf, siteOf, startAgent } from "./backlogs/sites.js";
+import { FILES, landing, planOf, siteOf, startAgent } from "./backlogs/sites.js";
 
 const file = scope();
 const started = startAgent(file);
@@ -55,6 +55,26 @@ describe("plans", { concurrency: true }, () => {
       const { text } = await site.host.gitea.request("POST", "/markup", { Text: task.body, Mode: "comment" });
       assert.deepEqual(text.replaceAll(/<[^>]*>/g, "").match(/word\d/g), ["word1", "word2", "word3", "word4", "word5"]);
       assert.match(agent.rounds("Hidden")[1].prompt, /has a row with more cells than its table/);
+    });
+
+    test("a label that is deleted before the approval is created again", async () => {
+      const { site, agent } = shared;
+      const [parent] = await propose(shared, "Unlabelled", planOf("Unlabelled", "a"));
+      await site.host.repository.call("DELETE", `/labels/${site.host.labels[0]}`);
+      await site.orders(parent, "approve", /is approved/);
+      assert.deepEqual((await tasksOf(site, "Unlabelled"))[0].labels, ["agent"]);
+      await agent.round("Unlabelled a");
+    });
+
+    test("an approval is refused while no file takes the label of the tasks", async () => {
+      const { site, agent } = shared;
+      const [parent] = await propose(shared, "Renamed", planOf("Renamed", "a"));
+      await site.host.push({ ".orc/issue.yaml": landing({ issue: { label: "other" } }) });
+      const reply = await site.orders(parent, "approve", /@ann/);
+      await site.host.push({ ".orc/issue.yaml": landing() });
+      assert.match(reply, /Nothing is approved, because exactly one file/);
+      await site.orders(parent, "approve", /The plan is approved/);
+      await agent.round("Renamed a");
     });
   });
 

@@ -24,12 +24,19 @@ impl Planning<'_> {
         let is_outdated = self.plan.announced.as_ref().is_some_and(|(_, comment)| approval.id < *comment)
             && self.plan.tasks.iter().any(|task| task.change.is_some());
         let refusal = match is_outdated {
-            true => Some("The plan has changed since this command".to_owned()),
-            false => self.approve_tasks(approval).await?,
+            true => Some("The plan has changed since this command. Read it".to_owned()),
+            // People may have deleted the label or changed the file since the proposal.
+            false => match self.file_of_tasks().await? {
+                Ok(_) => self.approve_tasks(approval).await?,
+                Err(cause) => Some(format!(
+                    "Nothing is approved, because {cause}. Correct that, or give the plan its new label with \
+                     `{COMMAND} stop` and `{COMMAND} retry`"
+                )),
+            },
         };
         let text = match refusal {
             Some(cause) => {
-                format!("@{} {cause}. Read it, and comment `{COMMAND} approve` again.", approval.author)
+                format!("@{} {cause}, and comment `{COMMAND} approve` again.", approval.author)
             }
             None => format!(
                 "@{} The plan is approved. Each task starts when its blockers have landed.",
@@ -43,7 +50,7 @@ impl Planning<'_> {
         self.save().await
     }
 
-    /// Returns the sentence about the tasks that the approval does not cover.
+    /// Returns the words about the tasks that the approval does not cover.
     async fn approve_tasks(&mut self, approval: &PlanApproval) -> Result<Option<String>, Failed> {
         let action = self.action;
         let subject = format!("{} {} plan", action.git.repo, action.settings.issue(self.number));
@@ -87,7 +94,7 @@ impl Planning<'_> {
         }
         Ok((!changed.is_empty()).then(|| {
             format!(
-                "The approval does not cover {}, which may have changed after the command",
+                "The approval does not cover {}, which may have changed after the command. Read it",
                 changed.join(", ")
             )
         }))
@@ -161,7 +168,9 @@ impl Planning<'_> {
             ..old.clone()
         };
         action.report(item.key.clone(), WorkChange::Link(Box::new(link))).await?;
-        if task.change.is_some() && !issue.has_label(&self.label) {
+        // A label that vanishes before the leader has read it leaves a task that still waits for an approval.
+        let is_unstarted = item.run.is_none() && item.ticket.stop.is_none();
+        if (task.change.is_some() || is_unstarted) && !issue.has_label(&self.label) {
             action.check_wanted()?;
             action.hosts.add_label(&action.remote, issue.number, &self.label).await?;
             action.deliver_issue(issue.number).await?;

@@ -36,7 +36,10 @@ const LOST_FOR_MS: u64 = 30 * 24 * 3_600_000;
 impl Planning<'_> {
     pub(super) async fn write(&mut self, Draft(tasks): &Draft) -> Result<(), Failed> {
         let read_at = self.action.cluster.now();
-        let (file, recent, mut kept) = (self.file_of_tasks().await?, self.recent_issues().await?, Vec::new());
+        let file = self.file_of_tasks().await?;
+        let file =
+            file.map_err(|cause| Failed::invalid(format!("{cause}: correct that, and retry the run")))?;
+        let (recent, mut kept) = (self.recent_issues().await?, Vec::new());
         for task in tasks {
             let place = match self.plan.tasks.iter().position(|known| *known.id == *task.id) {
                 Some(place) => place,
@@ -78,8 +81,8 @@ impl Planning<'_> {
         self.save().await
     }
 
-    /// The file whose trigger has the label.
-    async fn file_of_tasks(&self) -> Result<Text, Failed> {
+    /// The file whose trigger has the label. Creates that label if the tracker lacks it. The inner error follows "because".
+    pub(super) async fn file_of_tasks(&self) -> Result<Result<Text, String>, Failed> {
         let action = self.action;
         let tip = action
             .head_of(action.default_branch)
@@ -96,9 +99,9 @@ impl Planning<'_> {
             .map(|file| &file.path)
             .collect();
         let [path] = paths.as_slice() else {
-            return Err(Failed::invalid(format!(
+            return Ok(Err(format!(
                 "exactly one file of the default branch needs the trigger `issue: {{ label: {} }}` and `repo.land`, but {} have \
-                 both: correct that, and retry the run",
+                 both",
                 self.label,
                 paths.len()
             )));
@@ -106,7 +109,7 @@ impl Planning<'_> {
         if !action.hosts.has_label(&action.remote, &self.label).await? {
             action.hosts.create_label(&action.remote, &self.label).await?;
         }
-        Ok((*path).clone())
+        Ok(Ok((*path).clone()))
     }
 
     /// The issues among which an earlier attempt, or a run that a restore has lost, may have created a task.
