@@ -76,6 +76,23 @@ describe("plans", { concurrency: true }, () => {
       await site.orders(parent, "approve", /The plan is approved/);
       await agent.round("Renamed a");
     });
+
+    test("a requirement that depends on its own task does not hold that task", async () => {
+      const { site } = shared;
+      const [parent, task] = await propose(shared, "Epic", planOf("Epic", "a"));
+      await site.block(parent, task);
+      await site.orders(parent, "approve", /is approved/);
+      await site.lands(task);
+      await site.shows(parent, /All tasks have landed\./);
+    });
+
+    test("a task that depends on its requirement names the cycle", async () => {
+      const { site } = shared;
+      const [parent, task] = await propose(shared, "Circle", planOf("Circle", "a"));
+      await site.block(task, parent);
+      await site.orders(parent, "approve", /is approved/);
+      assert.match(await site.shows(task, /orc:waits/), new RegExp(`block each other: #${task} → #${parent} → #${task}`));
+    });
   });
 
   test("a lost answer to the creation of a task doubles no issue", async () => {
@@ -184,6 +201,33 @@ describe("plans", { concurrency: true }, () => {
       await site.lands(first);
       await site.lands(second);
       await site.shows(parent, /All tasks have landed\./);
+    });
+
+    /** Returns an approved plan whose only task waits for a blocker of the requirement, and that blocker. */
+    async function proposeBlocked(name) {
+      const { site } = shared;
+      const [[parent, task], blocker] = [await propose(shared, name, planOf(name, "a")), site.open(`Before ${name}`)];
+      site.block(parent, blocker);
+      await site.orders(parent, "approve", /is approved/);
+      await site.shows(task, /its plan is stopped, closed or blocked/);
+      return [parent, blocker];
+    }
+
+    test("a plan whose blocker is closed without a merge asks for a writer's start", async () => {
+      const { site, agent } = shared;
+      const [parent, blocker] = await proposeBlocked("Asking");
+      site.close(blocker);
+      await site.shows(parent, new RegExp(`The plan waits, because the blocker #${blocker} is closed.*\`/orc start\``));
+      await site.orders(parent, "start", /@ann The run is active/);
+      await agent.round("Asking a");
+    });
+
+    test("the tasks start as soon as the blocker of their requirement has landed", async () => {
+      const { site, agent } = shared;
+      const [, blocker] = await proposeBlocked("Released");
+      site.host.push({ released: "" }, "released");
+      site.host.repository.merge(site.host.repository.addPull("released", `Closes #${blocker}`));
+      await agent.round("Released a");
     });
 
     test("the agent of a task gets the planner's text without escapes", async () => {

@@ -13,7 +13,7 @@ use super::{Action, Failed, land::unreadable};
 use crate::repositories::{
     deliveries,
     place::Place,
-    work::{self, issue_facts, orders},
+    work::{self, issue_facts, orders, plan_text},
 };
 
 impl Action<'_> {
@@ -108,8 +108,8 @@ impl Action<'_> {
         Ok(())
     }
 
-    async fn has_news(&self, WorkItem { ticket, .. }: &WorkItem, number: u64) -> Result<bool, Failed> {
-        let (hosts, remote) = (self.hosts, &self.remote);
+    async fn has_news(&self, item: &WorkItem, number: u64) -> Result<bool, Failed> {
+        let (hosts, remote, ticket) = (self.hosts, &self.remote, &item.ticket);
         let Some(issue) = hosts.issue(remote, number).await?.filter(|issue| issue.open) else {
             return Ok(true);
         };
@@ -120,12 +120,9 @@ impl Action<'_> {
         let is_known = |name: &str| {
             ticket.blockers.iter().any(|known| *known.name == *name && known.state == BlockerState::Open)
         };
-        if hosts
-            .blockers(remote, number)
-            .await?
-            .iter()
-            .any(|blocker| blocker.is_open && !is_known(&blocker.name))
-        {
+        if hosts.blockers(remote, number).await?.iter().any(|blocker| {
+            blocker.is_open && !is_known(&blocker.name) && !plan_text::is_own_task(item, blocker.number)
+        }) {
             return Ok(true);
         }
         Ok(!self.unheard(Thread::Issue(number), ticket.heard.get(&0)).await?.is_empty())

@@ -7,7 +7,11 @@ use orc_domain::{Blocker, BlockerState, GitOrigin, State, Text, WorkItem, WorkOu
 use orc_internal::git_host::{BlockingIssue, HostError, Issue};
 
 use super::turn::Turn;
-use crate::repositories::{RepositoryError, reference, restore::or_empty, work::issue_facts};
+use crate::repositories::{
+    RepositoryError, reference,
+    restore::or_empty,
+    work::{issue_facts, plan_text},
+};
 
 /// The open ones come first, so an issue with more blockers still waits for them all.
 const BLOCKERS_MAX: usize = 100;
@@ -144,6 +148,7 @@ impl Turn<'_> {
 }
 
 /// The names on a way from the item's issue through open blockers back to it. Only issues with a row are followed.
+/// A requirement waits for the tasks of its plan.
 pub(super) fn cycle(state: &State, item: &WorkItem) -> Option<Vec<Text>> {
     let own = item.key.issue()?;
     let open = |item: &WorkItem| -> Vec<u64> {
@@ -152,6 +157,7 @@ pub(super) fn cycle(state: &State, item: &WorkItem) -> Option<Vec<Text>> {
             .iter()
             .filter(|blocker| blocker.state == BlockerState::Open)
             .filter_map(|blocker| blocker.number)
+            .chain(plan_text::task_numbers(item))
             .collect()
     };
     let id = |number| orc_domain::IssueId { team: own.team.clone(), number };

@@ -16,7 +16,7 @@ use crate::repositories::{
     work::{
         self, issue_facts,
         orders::Order,
-        standing,
+        plan_text, standing,
         steering::{Heard, Steering, Surroundings},
     },
 };
@@ -99,10 +99,15 @@ impl Turn<'_> {
     ) -> Result<(), RepositoryError> {
         let files = self.pace.interests.steered.clone();
         let visit = Visit { number, issue, files: &files, added: &[], depth, is_patient: true };
-        // Only a delivery cancels the runs of a closed issue.
-        let has_closed = issue.is_none_or(|issue| !issue.open)
-            && self.items_of(number).await?.iter().any(|item| !item.ticket.is_closed);
-        if has_closed || !Box::pin(self.visit(&visit)).await? {
+        let before = self.items_of(number).await?;
+        // Only a delivery cancels the runs of a closed issue, and is sure to visit the tasks of a plan.
+        let has_closed =
+            issue.is_none_or(|issue| !issue.open) && before.iter().any(|item| !item.ticket.is_closed);
+        let holds = |items: &[WorkItem]| items.iter().any(|item| item.plan.is_some() && holds_tasks(item));
+        if has_closed
+            || !Box::pin(self.visit(&visit)).await?
+            || holds(&self.items_of(number).await?) != holds(&before)
+        {
             self.deliver_issue(number).await?;
         }
         Ok(())
@@ -234,6 +239,7 @@ impl Turn<'_> {
             return Ok(false);
         };
         ticket.blockers = blockers;
+        ticket.blockers.retain(|blocker| !plan_text::is_own_task(item, blocker.number));
         if ticket.request.is_none() {
             return Ok(true);
         }

@@ -32,6 +32,16 @@ pub(in crate::repositories) fn task_item<'s>(
         .find(|item| item.link.as_ref().is_some_and(|link| link.parent == *parent))
 }
 
+/// The issues of the tasks, if the row has a plan.
+pub(in crate::repositories) fn task_numbers(item: &WorkItem) -> impl Iterator<Item = u64> {
+    item.plan.iter().flat_map(|plan| &plan.tasks).filter_map(|task| task.number)
+}
+
+/// People link a requirement to its tasks to see their progress. As a blocker, such a task would hold itself.
+pub(in crate::repositories) fn is_own_task(item: &WorkItem, blocker: Option<u64>) -> bool {
+    task_numbers(item).any(|number| Some(number) == blocker)
+}
+
 /// The row and the standing of each task, in the order of the plan.
 pub(in crate::repositories) fn tasks_of(
     state: &State,

@@ -221,7 +221,10 @@ pub(in crate::repositories) fn obstacle(item: &WorkItem, ticket: &Ticket) -> Opt
 /// Like [`obstacle`], for the tasks of this requirement. Only a plan at work keeps its blockers up to date.
 pub(in crate::repositories) fn obstacle_of_plan(parent: &WorkItem) -> Option<(WaitsOn, String)> {
     let (on, cause) = obstacle(parent, &parent.ticket).filter(|_| parent.live_run().is_some())?;
-    Some((on, format!("its requirement {} is blocked: {cause}", parent.key.issue()?)))
+    let id = parent.key.issue()?;
+    // The cause for a writer ends with a command.
+    let place = if on == WaitsOn::Writer { format!(" on {id}") } else { String::new() };
+    Some((on, format!("its requirement {id} is blocked: {cause}{place}")))
 }
 
 /// The account that has last asked for the work, and so is the first to ask about it.

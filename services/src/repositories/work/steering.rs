@@ -196,7 +196,7 @@ impl<'a> Steering<'a> {
                 "The run is still active, so it needs no retry.".to_owned()
             }
             None if is_working => {
-                "The run is active. It waits for no blocker that was closed without a merge.".to_owned()
+                "The run is active. It goes on without each blocker that was reported as closed before this command.".to_owned()
             }
             None if self.ticket.request.is_some() && is_advice => {
                 "The agent gets this when it starts.".to_owned()

@@ -143,15 +143,17 @@ impl Planning<'_> {
         if rows.iter().flatten().all(|(item, _)| has_ended(item)) {
             return Box::pin(self.finish(&rows)).await;
         }
-        let wait = match self.plan.tasks.iter().zip(&rows).any(|(task, row)| {
+        let needs_approval = self.plan.tasks.iter().zip(&rows).any(|(task, row)| {
             task.change.is_some() && row.as_ref().is_some_and(|(item, _)| !has_ended(item))
-        }) {
-            true => WorkWait {
-                on: WaitsOn::Reviewer,
-                text: format!("The plan waits for a writer's `{COMMAND} approve`.").into(),
-            },
-            false => WorkWait { on: WaitsOn::Machines, text: "The plan waits for its tasks.".into() },
+        });
+        let (on, text) = match standing::obstacle(&self.item, &self.item.ticket) {
+            _ if needs_approval => {
+                (WaitsOn::Reviewer, format!("The plan waits for a writer's `{COMMAND} approve`."))
+            }
+            Some((on, cause)) => (on, format!("The plan waits, because {cause}.")),
+            None => (WaitsOn::Machines, "The plan waits for its tasks.".to_owned()),
         };
+        let wait = WorkWait { on, text: text.into() };
         self.record(Some(wait.clone())).await?;
         Err(self.action.paused(&wait.text.trim_end_matches('.').replacen("The", "the", 1)))
     }
