@@ -238,6 +238,27 @@ describe("plans", { concurrency: true }, () => {
       assert.ok((await agent.round("Exact a")).prompt.includes(body));
     });
 
+    test("new work under the id of a task that has ended is not lost", async () => {
+      const { site, agent } = shared;
+      const renumbered = { text: JSON.stringify({ tasks: [{ id: "a", title: "Reuse c", body: "Write c." }] }) };
+      const [parent, first] = await propose(shared, "Reuse", planOf("Reuse", "a", "b"), renumbered, planOf("Reuse", "c"));
+      site.close(first);
+      await site.reaches(first, "dropped");
+      await site.say(parent, "ann", "/orc Write only c");
+      await site.shows(parent, /The plan needs an approval/, 2);
+      assert.deepEqual((await tasksOf(site, "Reuse")).map(({ title }) => title), ["Reuse a", "Reuse b", "Reuse c"]);
+      assert.match(agent.rounds("Reuse")[2].prompt, /the id `a` belongs to a task with another title/);
+    });
+
+    test("an approval directly after advice does not start the earlier plan", async () => {
+      const { site } = shared;
+      const [parent] = await propose(shared, "Hasty", planOf("Hasty", "a", "b"), planOf("Hasty", "a"));
+      site.host.repository.addComment(parent, "/orc Drop b", "ann");
+      await site.say(parent, "ann", "/orc approve");
+      assert.match(await site.shows(parent, /@ann The plan/), /has changed since this command/);
+      assert.deepEqual((await tasksOf(site, "Hasty")).flatMap(({ labels }) => labels), []);
+    });
+
     test("a planner that repeats a cut text shortens no task", async () => {
       const { site, agent } = shared;
       const answer = (body) => ({ text: JSON.stringify({ tasks: ["a", "b"].map((id) => ({ id, title: `Long ${id}`, body })) }) });

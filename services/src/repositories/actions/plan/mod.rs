@@ -31,8 +31,8 @@ mod write;
 pub(in crate::repositories) use draft::fuzz_draft;
 use orc_api::repo_actions::PLAN;
 use orc_domain::{
-    Plan, PlanFeedback, Rights, Role, RoundCause, RoundNote, RunId, State, StepNote, Text, WaitsOn,
-    WorkChange, WorkItem, WorkKey, WorkOutcome, WorkWait,
+    Plan, PlanApproval, PlanFeedback, Rights, Role, RoundCause, RoundNote, RunId, State, StepNote, Text,
+    WaitsOn, WorkChange, WorkItem, WorkKey, WorkOutcome, WorkWait,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -120,7 +120,8 @@ impl Planning<'_> {
                 .map(|(task, _)| &*task.id)
                 .collect();
             let prefix = issue_facts::prefix_of(self.action.settings);
-            match Draft::read(tasks, &fixed, self.plan.tasks.len(), &prefix) {
+            let draft = Draft::read(tasks, &fixed, self.plan.tasks.len(), &prefix);
+            match draft.and_then(|draft| self.check_ids(&draft, &rows).map(|()| draft)) {
                 Ok(draft) => Box::pin(self.write(&draft)).await?,
                 Err(cause) => {
                     let feedback = format!(
@@ -130,9 +131,7 @@ impl Planning<'_> {
                 }
             }
         }
-        if let Some(approval) =
-            self.item.ticket.approval.clone().filter(|approval| approval.id > self.plan.obeyed)
-        {
+        if let Some(approval) = self.due_approval() {
             Box::pin(self.approve(&approval)).await?;
         }
         let rows = self.rows().await?;
@@ -156,6 +155,14 @@ impl Planning<'_> {
         let wait = WorkWait { on, text: text.into() };
         self.record(Some(wait.clone())).await?;
         Err(self.action.paused(&wait.text.trim_end_matches('.').replacen("The", "the", 1)))
+    }
+
+    /// Earlier advice comes first, because the writer who approves may expect a plan that follows it.
+    fn due_approval(&self) -> Option<PlanApproval> {
+        let approval = self.item.ticket.approval.clone().filter(|approval| approval.id > self.plan.obeyed)?;
+        let mut advice = self.item.open_advice(&self.item.ticket);
+        let follows_advice = advice.any(|advice| advice.id > self.advised_until && advice.id < approval.id);
+        (!follows_advice).then_some(approval)
     }
 
     /// Only the round after a feedback shows that the planner has got it.

@@ -13,7 +13,7 @@ use orc_internal::{
 
 use super::{
     super::{Failed, land::unreadable, texts::inert},
-    Planning,
+    Planning, Rows,
     draft::{Draft, DraftTask},
     is_fixed,
     visible::visible,
@@ -34,6 +34,26 @@ const SKEW_MS: u64 = 600_000;
 const LOST_FOR_MS: u64 = 30 * 24 * 3_600_000;
 
 impl Planning<'_> {
+    /// A planner that numbers its tasks anew would lose the work that gets the id of a fixed task. The error follows
+    /// "because".
+    pub(super) fn check_ids(&self, Draft(tasks): &Draft, rows: &Rows) -> Result<(), String> {
+        let letters = |title: &str| title.to_lowercase().replace(|sign: char| !sign.is_alphanumeric(), "");
+        for (known, row) in self.plan.tasks.iter().zip(rows) {
+            let Some((item, _)) = row.as_ref().filter(|(item, _)| is_fixed(item)) else { continue };
+            let is_other_work = |task: &DraftTask| {
+                known.written != self.written(task) && letters(&task.title) != letters(&item.ticket.title)
+            };
+            if tasks.iter().any(|task| *task.id == *known.id && is_other_work(task)) {
+                return Err(format!(
+                    "the id `{}` belongs to a task with another title, which does not change any more: leave that \
+                     task out, and give other work a new id",
+                    known.id
+                ));
+            }
+        }
+        Ok(())
+    }
+
     pub(super) async fn write(&mut self, Draft(tasks): &Draft) -> Result<(), Failed> {
         let read_at = self.action.cluster.now();
         let file = self.file_of_tasks().await?;
