@@ -132,7 +132,7 @@ impl Action<'_> {
         let Some(number) = self.own_issue().filter(|_| may_be_hidden) else { return Ok(()) };
         if self.hosts.issue(&self.remote, number).await?.is_some_and(|issue| issue.confidential) {
             let message = format!(
-                "issue #{number} has become confidential, and a merge request would publish its fix: make the issue \
+                "issue #{number} has become confidential, and this step would publish work on it: make the issue \
                  public, and retry the run"
             );
             return Err(Failed::new(NOT_GRANTED, message));

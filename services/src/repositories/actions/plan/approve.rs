@@ -53,6 +53,7 @@ impl Planning<'_> {
     /// Returns the words about the tasks that the approval does not cover.
     async fn approve_tasks(&mut self, approval: &PlanApproval) -> Result<Option<String>, Failed> {
         let action = self.action;
+        action.check_publishable().await?;
         let subject = format!("{} {} plan", action.git.repo, action.settings.issue(self.number));
         let audited = audit_decision(action.proposer, &approval.author, &subject).await;
         audited.map_err(|error| action.paused(&format!("the audit log is unavailable: {error}")))?;

@@ -55,6 +55,7 @@ impl Planning<'_> {
     }
 
     pub(super) async fn write(&mut self, Draft(tasks): &Draft) -> Result<(), Failed> {
+        self.action.check_publishable().await?;
         let read_at = self.action.cluster.now();
         let file = self.file_of_tasks().await?;
         let file =
