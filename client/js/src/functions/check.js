@@ -61,15 +61,18 @@ async function replay(client, id, body, options) {
   const { name, action, payload, runId, ...rest } = await client.tasks.get(id, { signal: options.signal });
   const { stepId } = /** @type {{ stepId?: string }} */ (rest);
   const route = path`/tasks/${id}/journal`;
-  const { input = payload } = await client.request('GET', route, { signal: options.signal });
+  const firstPage = await client.request('GET', route, { signal: options.signal });
+  const { input = payload } = firstPage;
   const task = { id, name, action, payload: input, runId: runId ?? undefined, stepId };
   /** @type {unknown} */
   let readError;
-  const sync = (/** @type {SyncRequest} */ { after }, /** @type {AbortSignal} */ signal) =>
-    client.request('GET', route, { query: { after }, signal }).catch((error) => {
+  const sync = async (/** @type {SyncRequest} */ { after }, /** @type {AbortSignal} */ signal) => {
+    if (after === 0) return firstPage;
+    return client.request('GET', route, { query: { after }, signal }).catch((error) => {
       readError = error;
       throw error;
     });
+  };
   const outcome = await dryRun(body, { task, sync }, { ...options, client });
   if (readError) throw readError;
   if (outcome.type === 'diverged')
