@@ -161,6 +161,12 @@ impl Call {
         json::read(&self.body)
     }
 
+    /// See [`json::read_any_depth`].
+    pub fn json_of_any_depth<T: DeserializeOwned>(&self) -> Result<T, Refusal> {
+        self.require_json()?;
+        json::read_any_depth(&self.body)
+    }
+
     /// The body as JSON, or the default if the body is empty.
     pub fn json_or_default<T: DeserializeOwned + Default>(&self) -> Result<T, Refusal> {
         if self.body.is_empty() {

@@ -25,6 +25,15 @@ pub fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
     read.map_err(|error| explain(body, error, &path_of_error::<T>(body)))
 }
 
+/// Like [`read`], for a handler that checks the depth of each value in the body.
+pub fn read_any_depth<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
+    read(body).or_else(|refusal| {
+        let text = std::str::from_utf8(body).ok().filter(|text| !has_reserved_key(text));
+        let parsed = text.and_then(|text| serde_json::from_str::<SchemaTypes<T>>(text).ok());
+        parsed.map(|parsed| parsed.0).ok_or(refusal)
+    })
+}
+
 fn checked_text(body: &[u8]) -> Result<Cow<'_, str>, Refusal> {
     if body.is_empty() {
         return Err(Refusal::bad_request("the request needs a JSON body"));

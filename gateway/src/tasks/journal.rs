@@ -37,7 +37,8 @@ const DURATION_MAX: Duration = Duration::from_hours(100 * 366 * 24);
 
 /// `POST`
 pub async fn sync(gateway: Arc<Gateway>, call: Call) -> Answered {
-    let (task, body): (_, SyncJournal) = (call.task_id()?, call.json()?);
+    // A value that nests too deep fails its own entry, so that the other results of the write are kept.
+    let (task, body): (_, SyncJournal) = (call.task_id()?, call.json_of_any_depth()?);
     let token = Token(body.token);
     if body.entries.is_empty() {
         gateway.cluster.read_barrier().await?;
@@ -93,6 +94,10 @@ pub async fn get(gateway: Arc<Gateway>, call: Call) -> Answered {
     masks.hide_in_json(page.input.as_mut());
     masks.hide_in_texts(page.stopping.as_mut());
     for entry in &mut page.entries {
+        // A digest would confirm a guess. A worker cannot leave masked values out, because the run may add them later.
+        if !masks.is_empty() && !entry.digest.is_empty() {
+            wire::HIDDEN_SECRET.clone_into(&mut entry.digest);
+        }
         masks.hide_in_json(entry.value.as_mut());
         masks.hide_in_texts(
             entry.error.as_mut().map(|error| &mut error.message).into_iter().chain([&mut entry.key]),
@@ -259,7 +264,8 @@ fn content_of(given: &wire::NewEntry, redaction: &mut Redaction<'_>) -> Result<N
         (Kind::Call, State::Waiting) => NewEntry::Call { name: name()?, input: input_of(given, redaction)? },
         (Kind::Ask, State::Waiting) => {
             let question = given.question.as_ref().ok_or(Unfit::Malformed)?;
-            let shown = super::questions::shown(question, redaction);
+            let shown = super::questions::shown(question, redaction)
+                .and_then(|shown| readable(shown.as_str()).map(|json| Json::from(&*json)));
             NewEntry::Ask {
                 request: shown.map_err(|why| Unfit::Content(codes::INVALID_PAYLOAD, why))?,
                 approvers: question.approvers.iter().map(|name| name.as_str().into()).collect(),

@@ -18,6 +18,10 @@ impl RunMasks {
         RunMasks((!masks.is_empty()).then(|| MaskFinder::of_run(masks)))
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
     pub fn hide_in_report(&self, report: &mut RunReport) {
         let run = &mut report.run;
         self.hide_in_json([&mut run.inputs, &mut run.outputs, &mut run.trigger].into_iter().flatten());
