@@ -18,6 +18,7 @@ use super::acknowledgement::Acknowledgement;
 use super::deadline::Deadline;
 use super::logs::Logs;
 use super::time::ClusterTime;
+use super::values::MemoryValues;
 use crate::Client;
 use crate::wire::session::{AttemptRef, Logged, TaskOrder};
 use crate::wire::setup::{Grace, Setup, TaskCredential, TaskSecrets};
@@ -153,6 +154,8 @@ pub struct TaskCtx {
     trace: Option<TraceContext>,
     grace: Option<Grace>,
     journal_length: u32,
+    /// Stands for the cluster's artifacts in the test of a function.
+    pub(crate) values: Option<MemoryValues>,
     report: Arc<Mutex<Report>>,
     acknowledgement: Acknowledgement,
 }
@@ -198,6 +201,7 @@ impl TaskCtx {
                 trace: None,
                 grace: None,
                 journal_length: 0,
+                values: None,
                 report,
                 acknowledgement: Acknowledgement::default(),
             },
@@ -340,7 +344,7 @@ impl TaskCtx {
         error
     }
 
-    pub(super) fn ending(&self) -> Ending {
+    pub(crate) fn ending(&self) -> Ending {
         self.report.lock().ending
     }
 

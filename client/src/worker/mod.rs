@@ -42,6 +42,7 @@ pub use handler::{StopHandle, TaskCtx, TaskError, TaskHandler};
 pub(crate) use handler::{decode, encode};
 pub use running::RunningWorker;
 pub use session::Session;
+pub(crate) use values::MemoryValues;
 
 use crate::Client;
 use crate::functions::{Function, FunctionHandler};

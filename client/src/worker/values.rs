@@ -1,6 +1,10 @@
 //! Lets a handler pass on a value that is too large for a result, as an artifact.
 
+use std::collections::HashMap;
+use std::sync::Arc;
+
 use bytes::Bytes;
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
@@ -8,6 +12,9 @@ use sha2::{Digest, Sha256};
 use super::{TaskCtx, TaskError, encode};
 use crate::wire::{ArtifactRef, Raw, codes};
 use crate::{Artifacts, Client, Error, Upload};
+
+/// Stored values by their hashes.
+pub(crate) type MemoryValues = Arc<Mutex<HashMap<String, Bytes>>>;
 
 impl TaskCtx {
     /// Stores a value as a JSON artifact of the task's run. Return the reference, and pass it to [`TaskCtx::fetch`].
@@ -31,14 +38,22 @@ impl TaskCtx {
 
     async fn upload(&self, json: Raw) -> Result<ArtifactRef, TaskError> {
         let content = Bytes::copy_from_slice(json.get().as_bytes());
-        // An artifact replaces the task's earlier one of its name, so each content needs its own name.
-        let name = format!("value-{}.json", hex::encode(&Sha256::digest(&content)[..16]));
-        let upload = Upload::artifact(self.task_id(), self.token(), &name).at_least(content.len() as u64);
+        let (sha256, bytes) = (hex::encode(Sha256::digest(&content)), content.len() as u64);
+        if let Some(values) = &self.values {
+            values.lock().insert(sha256.clone(), content);
+            return Ok(ArtifactRef::new(format!("art_{sha256}"), sha256, bytes));
+        }
+        // An artifact replaces the one that an earlier attempt has stored under its name, although a journal may refer to it.
+        let name = format!("value-{}-{}.json", self.token(), &sha256[..32]);
+        let upload = Upload::artifact(self.task_id(), self.token(), &name).at_least(bytes);
         let open = || futures::stream::iter([Ok(content.clone())]);
         Ok(artifacts(self.client())?.upload(&upload, open).await.map_err(failed)?.reference())
     }
 
     async fn download(&self, file: &ArtifactRef) -> Result<Vec<u8>, TaskError> {
+        if let Some(content) = self.values.as_ref().and_then(|all| all.lock().get(&file.sha256).cloned()) {
+            return Ok(content.to_vec());
+        }
         let mut content = Vec::new();
         // The attempt may read the artifacts of its run. The worker may read only those that its steps declare.
         artifacts(self.task_client().as_ref())?

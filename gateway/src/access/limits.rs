@@ -170,7 +170,7 @@ impl Gateway {
                 let run = call.param("id")?.parse().ok().map(|ApprovalId(run, ..)| run);
                 self.check_run(call, run, workflows).await
             }
-            Scope::Artifact => self.check_run(call, self.run_of_artifact(call).await?, workflows).await,
+            Scope::Artifact => self.check_artifact(call, workflows).await,
             Scope::Key => within(reach.keys, &call.param("key")?, "use this key"),
             Scope::KeyList => {
                 let keys = of_prefix(&call.query::<KeysQuery>()?.prefix.unwrap_or_default());
@@ -285,10 +285,20 @@ impl Gateway {
         Ok(self.cluster.find_run(id).await?)
     }
 
-    async fn run_of_artifact(&self, call: &Call) -> Result<Option<RunId>, Refusal> {
-        let Ok(id) = call.param("id")?.parse() else { return Ok(None) };
+    async fn check_artifact(&self, call: &Call, workflows: &[Text]) -> Result<(), Refusal> {
+        let Ok(id) = call.param("id")?.parse() else { return self.check_run(call, None, workflows).await };
         self.await_consistency(call).await?;
-        Ok(self.cluster.artifact(id).await?.map(|file| file.run))
+        let file = self.cluster.artifact(id).await?;
+        // A retry keeps the artifacts and the journals of its earlier runs, even if these runs are deleted.
+        if let (Some(file), Some(grant)) = (&file, call.caller.task()) {
+            let has_stored = self.cluster.look_at_journal(grant.task, |journal| {
+                journal.spans.iter().any(|span| span.task == file.upload.task)
+            });
+            if has_stored == Some(true) || self.task_may_read(grant, file.run).await? {
+                return Ok(());
+            }
+        }
+        self.check_run(call, file.map(|file| file.run), workflows).await
     }
 }
 

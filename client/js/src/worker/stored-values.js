@@ -12,6 +12,10 @@ import { ASKER } from './questions.js';
 
 /** @typedef {{ id: string, sha256: string, bytes: number }} ValueReference The reference of an artifact. */
 
+/** In a test's context, the JSON of the stored values by their ids. */
+export const VALUES = Symbol('values');
+/** @typedef {TaskContext & { [VALUES]?: Map<string, string> }} TestContext */
+
 const FILE = 'value.json';
 const BLOCK = 512;
 /** The offsets in a tar header. */
@@ -25,11 +29,17 @@ const [encoder, decoder] = [new TextEncoder(), new TextDecoder()];
  * @returns {Promise<ValueReference>}
  */
 export async function storeValue(context, value) {
+  const [json, values] = [toJson(value) ?? 'null', /** @type {TestContext} */ (context)?.[VALUES]];
+  if (values) {
+    const id = `art_${values.size}`;
+    values.set(id, json);
+    return { id, sha256: '0'.repeat(64), bytes: encoder.encode(json).length };
+  }
   const { client, ref } = askerOf(context);
   const { id, sha256, bytes } = await client.request('POST', path`/tasks/${ref.taskId}/artifacts`, {
     query: { token: ref.token, name: `value-${randomId()}` },
     headers: { 'content-type': 'application/octet-stream' },
-    body: pack(encoder.encode(toJson(value) ?? 'null')),
+    body: pack(encoder.encode(json)),
     signal: context.signal,
   });
   return { id, sha256, bytes };
@@ -42,6 +52,10 @@ export async function storeValue(context, value) {
  * @returns {Promise<Value>}
  */
 export async function fetchValue(context, reference) {
+  const values = /** @type {TestContext} */ (context)?.[VALUES];
+  const json = values?.get(reference?.id);
+  if (json) return JSON.parse(json);
+  if (values) throw usage('fetchValue needs a reference that `storeValue` has returned in this test');
   const asker = askerOf(context);
   if (typeof reference?.id !== 'string') throw usage('fetchValue needs a reference from `storeValue`');
   const download = (/** @type {Client} */ client) =>

@@ -37,7 +37,7 @@ use super::{Function, Untyped};
 use crate::wire::journal::{JournalEntry, JournalPage, SyncJournal};
 use crate::wire::questions::{Question, QuestionAnswer};
 use crate::wire::{Millis, Raw, Spending, Timestamp, to_micro_usd, to_usd};
-use crate::worker::{decode, encode};
+use crate::worker::{MemoryValues, decode, encode};
 use crate::{TaskCtx, TaskError};
 
 /// After this many timers, [`TestRun::result`] takes the function for endless.
@@ -58,6 +58,7 @@ struct Run {
     input: Raw,
     memory: Arc<Mutex<Memory>>,
     trace: Arc<Mutex<Trace>>,
+    values: MemoryValues,
     /// The length of the journal when the function parked.
     seen: Option<u32>,
     /// The length of the journal at the last replay.
@@ -201,6 +202,7 @@ impl Run {
             input,
             memory,
             trace,
+            values: MemoryValues::default(),
             seen: None,
             replayed: 0,
             inherited: 0,
@@ -284,7 +286,8 @@ impl Run {
     async fn settle(&mut self) {
         while self.result.is_none() && self.seen != Some(self.length()) {
             let host = TestHost::new(self.memory.clone(), self.trace.clone());
-            let (ctx, _stop) = TaskCtx::detached(order(&self.function.name, self.input.clone()));
+            let (mut ctx, _stop) = TaskCtx::detached(order(&self.function.name, self.input.clone()));
+            ctx.values = Some(self.values.clone());
             let exit =
                 execute(&self.function.body, Box::new(host), ctx, self.input.clone(), self.length()).await;
             self.require_same(&exit);

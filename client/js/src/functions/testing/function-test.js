@@ -2,6 +2,7 @@
 
 import { findTaskError, noVerdictOf, usage } from '../../errors.js';
 import { describeFailure } from '../../worker/protocol.js';
+import { VALUES } from '../../worker/stored-values.js';
 import { logText } from '../../worker/text.js';
 import { nextTurn } from '../../worker/turns.js';
 import { detachedContext } from '../dry-run.js';
@@ -59,6 +60,8 @@ export class FunctionTest {
   #journal;
   #determinism;
   #attempt = new AbortController();
+  /** @type {Map<string, string>} */
+  #values = new Map();
   /** @type {Set<Promise<void>>} */
   #stubs = new Set();
   /** @type {Promise<void> | undefined} */
@@ -261,9 +264,10 @@ export class FunctionTest {
     const journal = this.#journal;
     const log = (/** @type {any[]} */ ...values) => void this.logs.push(logText(values));
     const costBefore = this.costUsd;
+    const context = detachedContext({ signal: this.#attempt.signal, client: this.#options.client, log });
     return {
       task: this.#task(),
-      context: detachedContext({ signal: this.#attempt.signal, client: this.#options.client, log }),
+      context: Object.assign(context, { [VALUES]: this.#values }),
       hasEntries: journal.length > 0,
       sync: (request, signal) => (request.entries ? this.#write(request) : journal.sync(request, signal)),
       spend: async (costUsd) => this.#spend(costBefore + costUsd),

@@ -3,7 +3,15 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Client, defineFunction, Worker, withFlow } from '../../../src/orchestrator/index.js';
+import {
+  Client,
+  checkFunctions,
+  defineFunction,
+  fetchValue,
+  storeValue,
+  Worker,
+  withFlow,
+} from '../../../src/orchestrator/index.js';
 import { linesOf, testOf } from '../../support/functions.js';
 import { BOUNDED } from '../../support/waiting.js';
 
@@ -201,5 +209,49 @@ describe('a function may change the values that it gets', BOUNDED, () => {
     await assert.rejects(test.result(), { code: 'HANDLER_ERROR' });
     test.retry();
     assert.deepEqual(await test.result(), [['begun'], [1, 2]]);
+  });
+});
+
+describe('a function has a cluster', BOUNDED, () => {
+  it('the kit stores large values without one', async () => {
+    const test = testOf(async (_, flow) => {
+      const reference = await flow.step('store', () => storeValue(flow.context, 'x'.repeat(300_000)));
+      await flow.sleep('nap', '1d');
+      return flow.step('count', async (given) => (await fetchValue(flow.context, given)).length, [reference]);
+    });
+    assert.equal(await test.result(), 300_000);
+  });
+});
+
+describe('the check before a deployment', BOUNDED, () => {
+  const durable = defineFunction('test', async (_, flow) => {
+    for (const pin of ['***', '***']) await flow.step('unlock', one, [pin]);
+  });
+
+  /** Each entry is a page of its own. */
+  async function check(entries) {
+    const reads = [];
+    const client = {
+      tasks: { list: () => [{ id: 'task', runId: 'run' }], get: async () => ({ payload: {} }) },
+      async request(_method, _path, { query: { after = 0 } = {} }) {
+        reads.push(after);
+        return { entries: [entries[after]], length: entries.length };
+      },
+    };
+    return { ...(await checkFunctions(client, [durable])), reads };
+  }
+  async function recorded() {
+    const test = testOf(durable.body);
+    await test.result();
+    return test.entries;
+  }
+
+  it('reads each page of a journal once', async () => {
+    assert.deepEqual(await check(await recorded()), { checked: 1, problems: [], reads: [0, 1] });
+  });
+
+  it('accepts the hidden digests of a run with masked values', async () => {
+    const { problems } = await check((await recorded()).map((entry) => ({ ...entry, digest: '***' })));
+    assert.deepEqual(problems, []);
   });
 });

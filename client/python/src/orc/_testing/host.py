@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
+import json
 import sys
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal
 
+from .._errors import UsageError
 from .._functions.host import Page
 from .._functions.replay import TracingHost
-from .._values import Encoder
+from .._values import Encoder, json_bytes
 from .._worker.context import Context
 from .._worker.threads import Threads
 from .memory import MemoryJournal
@@ -35,9 +38,7 @@ class MemoryHost(TracingHost):
         account: Account,
         on_write: Callable[[], Awaitable[None]],
     ) -> None:
-        super().__init__(
-            _PrintingContext({"action": action, "taskId": "task_test", "runId": "run_test"}), encoder, Threads()
-        )
+        super().__init__(_MemoryContext(action, encoder, journal.values), encoder, Threads())
         self._journal = journal
         self._account = account
         self._on_write = on_write
@@ -65,8 +66,29 @@ class MemoryHost(TracingHost):
         await asyncio.sleep(0)
 
 
-class _PrintingContext(Context):
-    """Shows the tracebacks of failed steps in the output of the test."""
+class _MemoryContext(Context):
+    """Keeps stored values in memory, and shows the tracebacks of failed steps in the output of the test."""
+
+    def __init__(self, action: str, encoder: Encoder, values: dict[str, bytes]) -> None:
+        super().__init__({"action": action, "taskId": "task_test", "runId": "run_test"})
+        self._encoder = encoder
+        self._values = values
+
+    async def store(self, value: Any) -> dict[str, Any]:
+        return self.store_sync(value)
+
+    def store_sync(self, value: Any) -> dict[str, Any]:
+        sha256 = hashlib.sha256(encoded := json_bytes(value, self._encoder)).hexdigest()
+        self._values[sha256] = encoded
+        return {"id": f"art_{sha256}", "sha256": sha256, "bytes": len(encoded)}
+
+    async def fetch(self, reference: Mapping[str, Any]) -> Any:
+        return self.fetch_sync(reference)
+
+    def fetch_sync(self, reference: Mapping[str, Any]) -> Any:
+        if not (isinstance(reference, Mapping) and reference.get("sha256") in self._values):
+            raise UsageError("`fetch` needs a reference that `store` has returned in this test")
+        return json.loads(self._values[reference["sha256"]])
 
     def log(self, text: object, *, stream: Literal["stdout", "stderr"] = "stdout") -> None:
         print(text, file=getattr(sys, stream))

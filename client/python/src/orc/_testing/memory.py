@@ -60,6 +60,7 @@ class MemoryJournal:
         entries: The entries since the last restart.
         waits: The open waits by their numbers, oldest first.
         mailbox: The signals that no wait has taken, oldest first.
+        values: The JSON that `Context.store` has stored, by its hash.
     """
 
     def __init__(self, calls: Collection[str]) -> None:
@@ -68,6 +69,7 @@ class MemoryJournal:
         self.entries: list[Entry] = []
         self.waits: dict[int, Wait] = {}
         self.mailbox: list[Mail] = []
+        self.values: dict[str, bytes] = {}
         self.stopping: str | None = None
         self._calls = calls
         self._bytes = 0

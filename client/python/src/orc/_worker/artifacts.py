@@ -16,7 +16,10 @@ FILE_NAME = "value.json"
 
 
 def upload(task_id: str, token: int, encoded: bytes) -> dict[str, Any]:
-    """Returns the arguments of `request` that store a value. Its name comes from its content."""
+    """Returns the arguments of `request` that store a value.
+
+    An artifact replaces the one that an earlier attempt has stored under its name, although a journal may refer to it.
+    """
     archive, member = io.BytesIO(), tarfile.TarInfo(FILE_NAME)
     member.size = len(encoded)
     with tarfile.open(fileobj=archive, mode="w") as tar:
@@ -26,7 +29,7 @@ def upload(task_id: str, token: int, encoded: bytes) -> dict[str, Any]:
         "method": "POST",
         "path": path("/tasks/{}/artifacts", task_id),
         "body": content,
-        "query": {"token": token, "name": f"value-{sha256[:16]}", "sha256": sha256},
+        "query": {"token": token, "name": f"value-{token}-{sha256[:16]}", "sha256": sha256},
         "headers": {"content-type": "application/octet-stream"},
     }
 
