@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from datetime import date, timedelta
 
 import pytest
+from mock_http import problem
 from pydantic import BaseModel
 from real_node import PATIENCE
 
@@ -302,16 +303,15 @@ def test_the_unsent_entries_of_a_loser_are_discarded(monkeypatch):
 def test_questions_and_calls():
     async def body(flow):
         answers = [await flow.ask(Question(prompt, timeout="2h")) for prompt in ("One?", "Two?", "Three?")]
-        try:
-            await flow.call("undeclared")
-        except StepError as error:
-            return [(each.approved, each.timed_out) for each in answers], await flow.call("add", {"a": 1}), error.code
+        return [(each.approved, each.timed_out) for each in answers], await flow.call("add", {"a": 1})
 
     run = start(body, calls={"add": lambda call: call["a"] + 1})
     assert [(each.prompt, each.timeout) for each in run.questions] == [("One?", timedelta(hours=2))]
     run.approve("yes")
     run.reject(prompt="Two")
-    assert run.result() == [[[True, False], [False, False], [False, True]], 2, "CALL_UNKNOWN"]
+    assert run.result() == [[[True, False], [False, False], [False, True]], 2]
+    with pytest.raises(TaskError, match="JOURNAL_DIVERGED: other#0 is not in the `calls`"):
+        start(lambda flow: flow.call("other")).result()
 
 
 def test_a_restart_empties_the_journal_and_keeps_the_signals():
@@ -444,3 +444,14 @@ def test_a_flow_has_the_context_of_its_attempt():
         return isinstance(flow.context, Context) and flow.context.action
 
     assert start(body).result() == "tested"
+
+
+def test_the_kit_stores_large_values_without_a_cluster(mock, monkeypatch):
+    monkeypatch.setenv("ORC_ADDR", (node := mock(problem(404, "NOT_FOUND"))).url)
+
+    async def body(flow):
+        reference = await flow.step("store", lambda: flow.context.store("x" * 300_000), retries=0)
+        await flow.sleep("nap", "1d")
+        return await flow.step("count", lambda given: len(flow.context.fetch_sync(given)), reference)
+
+    assert (start(body).result(), node.requests) == (300_000, [])

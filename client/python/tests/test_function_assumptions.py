@@ -7,12 +7,14 @@ import itertools
 import sys
 import weakref
 from dataclasses import dataclass
+from datetime import timedelta
 from typing import Union
 
 import pytest
+from real_node import PATIENCE
 from test_flow import fail, nothing, start, trail
 
-from orc import StepError, TaskError, function
+from orc import NotCompletedError, Question, StepError, TaskError, Worker, function
 from orc._functions import branch, execution
 from orc.testing import FunctionRun, NondeterminismError
 
@@ -389,6 +391,57 @@ def test_a_pause_in_one_branch_does_not_interrupt_the_effects_of_another(other, 
 
     run = start(lambda flow: flow.all("both", pay, lambda inner: inner.step("other", other)), quick=True)
     assert (run.status, "both#0/0/pay#0 completed" in trail(run)) == (status, True)
+
+
+@pytest.mark.parametrize("is_in_branch", [False, True])
+def test_a_failure_does_not_interrupt_the_effects_of_an_overlapping_call(is_in_branch):
+    async def both(flow):
+        has_begun = asyncio.Event()
+
+        async def pay():
+            has_begun.set()
+            await asyncio.sleep(0.2)
+
+        async def look():
+            await has_begun.wait()
+            fail()
+
+        paid, looked = flow.step("pay", pay, key="a", effects=True), flow.step("look", look, key="b", retries=0)
+        await asyncio.gather(paid, looked, flow.signal("never", key="c"))
+
+    run = start(lambda flow: flow.all("one", both) if is_in_branch else both(flow), quick=True)
+    assert run.status == "failed"
+    assert any(line.endswith("pay[a] completed") for line in trail(run))
+
+
+def test_a_step_cannot_park_its_function_for_a_question(orc, name):
+    @function(name)
+    async def asks(_, flow):
+        await flow.step("tool", lambda: flow.context.ask(Question("May I?")))
+
+    with Worker([asks]), pytest.raises(NotCompletedError, match=r"use `flow\.ask`"):
+        orc.runs.start(asks.definition).result(PATIENCE)
+
+
+# A step fails with an `Exception`.
+
+
+def test_a_step_that_exits_fails_like_any_other():
+    run = start(lambda flow: asyncio.gather(flow.step("main", sys.exit, 3, key="a")))
+    with pytest.raises(StepError, match="SystemExit: 3"):
+        run.result()
+
+
+# A deadline lies ahead.
+
+
+@pytest.mark.parametrize("left", [-0.5, timedelta(days=-1)])
+def test_a_wait_whose_deadline_has_passed_ends_at_once(left):
+    async def late(flow):
+        await flow.sleep("nap", left)
+        return [await flow.signal("go", timeout=left), (await flow.ask(Question("Go?", timeout=left))).timed_out]
+
+    assert start(late).result() == [None, True]
 
 
 # Only the engine cancels a step.

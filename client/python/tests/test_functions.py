@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import json
 import os
 import sys
 import threading
@@ -483,3 +484,118 @@ def test_a_secret_as_an_argument_passes_the_check_and_may_be_rotated(secured, na
         run.signal("go")
         run.result(PATIENCE)
         assert run.get().steps[0].output == len('Bearer first-"välue"')
+
+
+def test_a_masked_value_as_an_argument_shows_in_no_digest_and_passes_the_check(orc, node, name, tmp_path):
+    login = {"run": 'PIN=pin-$((4700+11)); echo "::add-mask::$PIN"; echo "pin=$PIN" >>"$ORC_OUTPUT"'}
+
+    @function(name, calls={"login": login}, retries=0)
+    async def unlock(_, flow):
+        length = await flow.step("unlock", len, (await flow.call("login"))["pin"])
+        await flow.signal("go")
+        return length
+
+    with Worker([unlock]), script_worker(node.settings, tmp_path):
+        run = orc.runs.start(unlock.definition)
+        await_parking(orc, run, "go#0")
+        assert [each["digest"] for each in read_journal(orc, run) if each["key"] == "unlock#0"] == ["***"]
+        assert orc.runs.check_replay([unlock]) == []
+        run.signal("go")
+        assert run.result(PATIENCE) == len("pin-4711")
+
+
+def test_a_stored_value_survives_an_equal_one_after_a_wait(orc, name):
+    @function(name, retries=0)
+    async def poll(_, flow):
+        first = await flow.step("store", flow.context.store, "same")
+        await flow.signal("go")
+        await flow.step("store", flow.context.store, "same")
+        return await flow.step("fetch", flow.context.fetch, first, retries=0)
+
+    with Worker([poll]):
+        run = orc.runs.start(poll.definition)
+        await_parking(orc, run, "go#0")
+        run.signal("go")
+        assert run.result(PATIENCE) == "same"
+
+
+def test_an_input_that_new_code_cannot_read_pauses_the_run(orc, name):
+    @dataclass
+    class WithRegion:
+        region: str
+
+    @function(name)
+    async def old(_, flow):
+        return (await flow.signal("go")).data
+
+    @function(name)
+    async def new(_: WithRegion, flow):
+        return (await flow.signal("go")).data
+
+    with Worker([old]):
+        run = orc.runs.start(old.definition)
+        await_parking(orc, run, "go#0")
+    with Worker([new]):
+        run.signal("go", 7)
+        assert until(lambda: {run.get().status} & {"paused", "failed"}) == {"paused"}
+    with Worker([old]):
+        run.resume()
+        assert run.result(PATIENCE) == 7
+
+
+def test_a_result_that_nests_too_deep_fails_only_its_step(orc, name):
+    @function(name, retries=0)
+    async def parse(_, flow):
+        try:
+            await flow.step("parse", json.loads, "[" * 100 + "]" * 100)
+        except StepError as error:
+            return error.code
+
+    with Worker([parse]):
+        assert orc.runs.start(parse.definition).result(PATIENCE) == "INVALID_OUTPUT"
+
+
+def test_a_retry_reads_a_stored_value_after_the_earlier_runs_are_deleted(secured, name):
+    errors = [TaskError("DOWN", "not yet", retryable=False) for _ in range(2)]
+
+    async def ship():
+        if errors:
+            raise errors.pop()
+
+    @function(name, retries=0)
+    async def stored(_, flow):
+        reference = await flow.step("store", flow.context.store, "large")
+        await flow.step("ship", ship)
+        await flow.signal("go")
+        return await flow.step("fetch", flow.context.fetch, reference, retries=0)
+
+    as_worker = secured.settings | {"token": secured.create_token(name, "worker")}
+    with OrchestratorSync(**secured.settings) as orc, Worker([stored], **as_worker):
+        run = orc.runs.start(stored.definition)
+        for _ in range(2):
+            run.wait(PATIENCE)
+            earlier, run = run, run.retry()
+            earlier.delete()
+        run.signal("go")
+        assert run.result(PATIENCE) == "large"
+
+
+def test_a_call_that_a_live_run_lacks_pauses_it(orc, name):
+    @function(name)
+    async def old(_, flow):
+        return (await flow.signal("go")).data
+
+    @function(name, calls={"notify": {"wait": "1ms"}})
+    async def new(_, flow):
+        await flow.signal("go")
+        await flow.call("notify")
+
+    with Worker([old]):
+        run = orc.runs.start(old.definition)
+        await_parking(orc, run, "go#0")
+    with Worker([new]):
+        run.signal("go", 7)
+        assert until(lambda: {run.get().status} & {"paused", "failed"}) == {"paused"}
+    with Worker([old]):
+        run.resume()
+        assert run.result(PATIENCE) == 7

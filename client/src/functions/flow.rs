@@ -12,7 +12,7 @@ use super::engine::{Engine, Exit, Place};
 use super::keys::{Keys, digest};
 use super::misused;
 use super::replay::{Awaited, Waiter};
-use crate::wire::journal::{EntryKind, EntryState, JournalEntry, NewEntry, VALUE_BYTES_MAX};
+use crate::wire::journal::{EntryKind, EntryState, HIDDEN_SECRET, JournalEntry, NewEntry, VALUE_BYTES_MAX};
 use crate::wire::questions::{Question, QuestionAnswer};
 use crate::wire::{Raw, codes};
 use crate::{TaskCtx, TaskError, json};
@@ -233,6 +233,11 @@ impl Flow {
             let timer = last.until.filter(|_| last.kind == EntryKind::Sleep);
             last = self.next_entry(&last.key, timer.map_or(Awaited::Event, Awaited::Timer)).await;
         }
+        if last.kind == EntryKind::Call
+            && last.error.as_ref().is_some_and(|error| error.code == "CALL_UNKNOWN")
+        {
+            return self.diverge(&last.key, "it is not in the `calls` with which the run began").await;
+        }
         self.end(last).await
     }
 
@@ -272,7 +277,8 @@ impl Flow {
         if last.kind != *kind {
             return self.diverge(key, &format!("the journal has a {} there", last.kind)).await;
         }
-        if last.digest != digest {
+        // A check reads the journal of a run with masked values without its digests.
+        if last.digest != digest && last.digest != HIDDEN_SECRET {
             return self.diverge(key, "it was recorded with other arguments").await;
         }
         Some(last)

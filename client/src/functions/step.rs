@@ -14,7 +14,7 @@ use super::flow::{Care, Encoded, OnDrop, arguments, too_large};
 use super::keys::digest;
 use super::{Flow, RESULT_TOO_LARGE};
 use crate::wire::journal::{EntryKind, EntryState, JournalEntry, NewEntry};
-use crate::wire::{Raw, codes};
+use crate::wire::{Ending, Raw, codes};
 use crate::worker::panicked;
 use crate::{TaskError, json};
 
@@ -179,10 +179,10 @@ impl<'a> Plan<'a> {
                 Ok(encoded) => return Ok(encoded),
                 Err(error) => error,
             };
-            // Neither error is a verdict on the step, so neither is recorded.
+            // These errors are no verdict on the step, so they are not recorded.
             if flow.ctx().is_cancelled() {
                 break Exit::Stopped;
-            } else if error.is_parked() {
+            } else if error.is_parked() || (!self.has_effects && flow.ctx().ending() != Ending::default()) {
                 break Exit::Aborted(error);
             }
             attempts_left = attempts_left.saturating_sub(1);

@@ -162,15 +162,14 @@ async fn calls_run_as_children_and_a_replay_spends_nothing() {
             flow.call::<u32>("double", json!({ "number": number })).await
         });
         let doubled = doubled.await?;
-        let unknown = flow.call::<()>("other", ()).await.expect_err("the call is not declared");
-        Ok((doubled, unknown.code, flow.spend(0.5).await.expect_err("the budget is used up").code))
+        Ok((doubled, flow.spend(0.5).await.expect_err("the budget is used up").code))
     });
     let double = json!({ "action": "fn-double", "with": { "number": "${{ call.number }}" } });
     let function = function.call("double", double).workflow_field("budget", json!({ "run": 1 }));
     let double = async |_, with: Value| Ok(with["number"].as_u64().map(|number| number * 2));
     let _worker = spawn(Worker::new(orc.clone()).slots(1).function(&function).task_fn("fn-double", double));
     let run = start(&orc, &function).await;
-    assert_eq!(output(&run).await, json!([[2, 4, 6], "CALL_UNKNOWN", "BUDGET_EXCEEDED"]));
+    assert_eq!(output(&run).await, json!([[2, 4, 6], "BUDGET_EXCEEDED"]));
     let budgets = orc.budgets().list(&PageQuery::default()).await.expect("a list").items;
     let own = budgets.iter().find(|account| account.key.contains(run.id())).expect("the run's account");
     assert_eq!(own.spent_usd, 1.25);
@@ -367,4 +366,21 @@ async fn a_large_value_passes_between_steps_as_an_artifact() {
     });
     let _worker = serve(&orc, &function);
     assert_eq!(output(&start(&orc, &function).await).await, 1 << 20);
+}
+
+#[tokio::test]
+async fn a_stored_value_survives_an_equal_one_after_a_wait() {
+    let orc = client().await;
+    let function = Function::new("fn-equal-values", async |flow: &mut Flow, (): ()| {
+        let ctx = flow.ctx().clone();
+        let first = flow.step("write", (), async |()| ctx.store("same").await).await?;
+        flow.signal::<()>("go").await?;
+        flow.step("write", (), async |()| ctx.store("same").await).await?;
+        flow.step("read", &first, async |file| ctx.fetch::<String>(file).await).await
+    });
+    let _worker = serve(&orc, &function);
+    let run = start(&orc, &function).await;
+    parked(&orc, &run, 1).await;
+    run.signal("go", &()).await.expect("the signal is stored");
+    assert_eq!(output(&run).await, "same");
 }

@@ -10,6 +10,8 @@ import { copied, exceeds, finalError, misuse, StepError } from './values.js';
 /** @import { Execution } from './execution.js' */
 
 const WAITS = new Set(['sleep', 'signal', 'call', 'ask']);
+/** A check reads this in place of each digest of a run with masked values. */
+const HIDDEN_DIGEST = '***';
 /** New work that is in doubt looks again at this interval, and gives code outside calls 5 s to reach the recorded call. */
 export const DOUBTS = { interval: 50, looksMax: 100 };
 
@@ -179,6 +181,10 @@ export class Branch {
         entry = await this.#writer(key, call, entry.begunAfter)({ state: 'failed', error });
       }
       if (entry.state === 'waiting') entry = await this.#wait(entry);
+      if (call.kind === 'call' && entry.error?.code === 'CALL_UNKNOWN') {
+        this.diverge(key, 'is not in the `calls` with which the run began');
+        return never();
+      }
       return this.accept(entry);
     });
   }
@@ -303,7 +309,7 @@ export class Branch {
     if (!entry) return;
     if (entry.kind !== call.kind)
       this.diverge(key, `was recorded as a ${entry.kind}, but is now a ${call.kind}`);
-    else if ((entry.digest ?? '') !== (call.digest ?? ''))
+    else if ((entry.digest ?? '') !== (call.digest ?? '') && entry.digest !== HIDDEN_DIGEST)
       this.diverge(key, 'was recorded with other arguments');
   }
 

@@ -40,7 +40,9 @@ export async function withFlow(context, body) {
   if (!asker?.lease || typeof body !== 'function')
     throw usage('withFlow needs the context of a handler, as in `withFlow(context, (input, flow) => …)`');
   const lease = asker.lease(context);
+  asker.hasFlow = true;
   const outcome = await execute(hostOf(context, asker, lease), body);
+  asker.hasFlow = false;
   switch (outcome.type) {
     case 'returned':
       return /** @type {Output} */ (outcome.value);

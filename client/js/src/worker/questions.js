@@ -32,6 +32,7 @@ export const ASKER = Symbol('asker');
  * @property {(reason: TaskError) => void} [park] Decides the result of the attempt, and aborts its signal.
  * @property {(context: TaskContext) => Lease} [lease] Lends the attempt to a durable function.
  * @property {(vars: Record<string, unknown>) => void} [setVars]
+ * @property {boolean} [hasFlow] Whether a durable function is running.
  * @property {Promise<unknown>} [sent] Settles when all questions so far have reached the cluster.
  */
 
@@ -47,6 +48,10 @@ export const ASKER = Symbol('asker');
 export async function ask(context, question) {
   const asker = context?.[ASKER];
   if (!asker) throw usage('ask needs the context of a handler, as in `ask(context, { prompt })`');
+  if (asker.hasFlow) {
+    const message = "`ask` would interrupt the function's other steps: use `flow.ask`, outside a step";
+    throw new TaskError('FLOW_MISUSED', message, { retryable: false });
+  }
   const request = { body: { token: asker.ref.token, question }, signal: context.signal };
   const asked = asker.client.request('POST', path`/tasks/${asker.ref.taskId}/questions`, request);
   asker.sent = Promise.allSettled([asker.sent, asked]);

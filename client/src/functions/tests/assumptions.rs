@@ -9,8 +9,10 @@ use futures::FutureExt;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{DAY, Done, entries};
+use super::{DAY, Done, entries, fail};
 use crate::functions::testing::TestRun;
+use crate::wire::journal::HIDDEN_SECRET;
+use crate::wire::{Ending, WaitFor};
 use crate::{Flow, Function, TaskError};
 
 async fn echo(number: u32) -> Result<u32, TaskError> {
@@ -164,4 +166,53 @@ async fn a_test_that_cannot_end_says_why() {
     assert!(panic_of(waits.test(&())).await.contains(r#"waits for ["go#0"]"#));
     let calls = Function::new("f", async |flow: &mut Flow, (): ()| flow.call::<u32>("fix", ()).await);
     assert!(panic_of(calls.call("fix", json!({})).test(&())).await.contains("the call fix has no stub"));
+}
+
+#[tokio::test]
+async fn a_step_whose_service_is_busy_is_not_recorded() {
+    let function = Function::new("f", async |flow: &mut Flow, (): ()| {
+        let ctx = flow.ctx().clone();
+        let busy = async |()| {
+            ctx.end_without_verdict(Ending::wait(WaitFor::Time));
+            fail::<u32>("BUSY")
+        };
+        flow.step("prompt", (), busy).await.or(Ok(0))
+    });
+    let mut run = function.test(&());
+    assert_eq!(run.result().await.unwrap_err().code, "BUSY");
+    assert_eq!(entries(&run), [""; 0]);
+}
+
+#[tokio::test]
+async fn the_kit_stores_large_values_without_a_cluster() {
+    let function = Function::new("f", async |flow: &mut Flow, (): ()| {
+        let ctx = flow.ctx().clone();
+        let file = flow.step("write", (), async |()| ctx.store(&"x".repeat(300_000)).await).await?;
+        flow.sleep("nap", DAY).await?;
+        flow.step("read", &file, async |file| Ok(ctx.fetch::<String>(file).await?.len())).await
+    });
+    assert_eq!(function.test(&()).result().await, Ok(300_000));
+}
+
+#[tokio::test]
+async fn the_hidden_digest_of_a_run_with_masked_values_fits_any_arguments() {
+    let version = |pin: u32| {
+        Function::new("f", async move |flow: &mut Flow, (): ()| {
+            let unlocked = flow.step("unlock", pin, echo).await?;
+            flow.signal::<()>("go").await.map(|()| unlocked)
+        })
+    };
+    let mut run = version(1).test(&());
+    run.settle().await;
+    HIDDEN_SECRET.clone_into(&mut run.memory().lock().entries[0].digest);
+    run.deploy(&version(2));
+    run.signal("go", ());
+    assert_eq!(run.result().await, Ok(1));
+}
+
+#[tokio::test]
+async fn a_call_that_the_run_lacks_diverges() {
+    let function =
+        Function::new("f", async |flow: &mut Flow, (): ()| flow.call::<u32>("added", ()).await.or(Ok(0)));
+    assert!(panic_of(function.test(&())).await.contains("added#0: it is not in the `calls`"));
 }

@@ -166,16 +166,15 @@ async fn calls_questions_and_costs_are_recorded() {
     let function = Function::new("repair", async |flow: &mut Flow, (): ()| {
         let patch: String = flow.call("fix", json!({ "task": "typo" })).await?;
         flow.map("costs", [0.25, 0.5], async |flow, usd| flow.spend(usd).await).await?;
-        let unknown = flow.call::<()>("other", ()).await.unwrap_err();
         let first = flow.ask(&Question::new("", format!("Publish {patch}?"))).await?;
         let second = flow.ask(&Question::new("", "Announce?")).await?;
-        Ok((unknown.code, first.approved, second.timed_out))
+        Ok((first.approved, second.timed_out))
     });
     let mut run = function.call("fix", json!({ "agent": { "prompt": "${{ call.task }}" } })).test(&());
     run.stub("fix", HOUR, |input: Value| Ok(input["task"].clone()));
     run.advance(HOUR).await;
     assert_eq!(run.decide(true).await.prompt, "Publish typo?");
-    assert_eq!(run.result().await, Ok(("CALL_UNKNOWN".to_owned(), true, true)));
+    assert_eq!(run.result().await, Ok((true, true)));
     assert_eq!((run.spent_usd(), run.elapsed()), (0.75, HOUR + DAY));
 }
 

@@ -320,7 +320,6 @@ describe('functions on a node', BOUNDED, () => {
 
   it('the cluster and the test kit refuse the same calls', async (t) => {
     const body = async (_, flow) => ({
-      call: await flow.call('undeclared').catch(codeOf),
       asks: await flow.map('asks', Array(33), (branch, _, index) =>
         branch.ask({ prompt: `${index}?`, timeout: 2000 }).then(({ timedOut }) => timedOut, codeOf),
       ),

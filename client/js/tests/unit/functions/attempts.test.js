@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MemoryJournal } from '../../../src/functions/testing/memory-journal.js';
-import { OrcError, TaskError, withFlow } from '../../../src/orchestrator/index.js';
+import { ask, OrcError, TaskError, withFlow } from '../../../src/orchestrator/index.js';
 import { Attempt } from '../../../src/worker/attempt.js';
 import { Outlet } from '../../../src/worker/outlet.js';
 import { linesOf } from '../../support/functions.js';
@@ -147,6 +147,13 @@ describe('a function in an attempt', BOUNDED, () => {
     const { wait, seen } = await result;
     const recorded = ['both#0/0/a#0 completed', 'both#0/1/slow#0 completed'];
     assert.deepEqual([wait, seen, linesOf(journal)], ['journal', 0, recorded]);
+  });
+
+  it('a step cannot park it for a question', async (t) => {
+    const body = (flow) => flow.step('tool', () => ask(flow.context, { prompt: 'May I?' }), { retry: 1 });
+    const { result, caught } = start(t, body);
+    await result;
+    assert.match(caught[0].message, /use `flow\.ask`/);
   });
 
   it('a handler gets one flow', async (t) => {

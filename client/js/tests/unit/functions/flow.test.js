@@ -206,7 +206,6 @@ describe('waits', BOUNDED, () => {
       await flow.call('double', { number: 2 }),
       await flow.call('broken').catch(codeOf),
       await flow.call('slow', { a: 1 }),
-      await flow.call('undeclared').catch(codeOf),
       await flow.ask({ prompt: 'Which?' }),
       await flow.ask({ prompt: 'Sure?', timeout: '2d' }),
     ];
@@ -218,11 +217,18 @@ describe('waits', BOUNDED, () => {
     await test.run();
     test.answer({ comment: 'this' });
     assert.deepEqual(await test.result(), [
-      ...[4, 'EXIT_1', 'done', 'CALL_UNKNOWN'],
+      ...[4, 'EXIT_1', 'done'],
       { approved: true, timedOut: false, comment: 'this' },
       { approved: false, timedOut: true },
     ]);
     assert.equal(test.now.getTime(), 2 * 86_400_000);
+  });
+
+  it('a call that the run lacks pauses it', async () => {
+    const test = testOf((_, flow) => flow.call('added').catch(codeOf));
+    await test.run();
+    assert.equal(test.status, 'paused');
+    assert.match(test.error.message, /^added#0 is not in the `calls`/);
   });
 
   it('a wait beyond a limit fails, and the others go on', async () => {

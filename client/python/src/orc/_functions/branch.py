@@ -23,6 +23,8 @@ Fields = Mapping[str, Any]
 
 DIVERGED = "JOURNAL_DIVERGED"
 MISUSED = "FLOW_MISUSED"
+# A check reads this in place of each digest of a run with masked values.
+HIDDEN_DIGEST = "***"
 WAITS = ("sleep", "signal", "call", "ask")
 # A replay never suspends by itself, so it lets heartbeats and other handlers pass after this many calls.
 CALLS_PER_TURN = 1000
@@ -48,8 +50,8 @@ class DivergedError(SuspendedError):
         self.reason = reason
 
 
-class UnfitResultError(DivergedError):
-    """The recorded result of a step cannot be converted to its return type."""
+class MismatchError(DivergedError):
+    """The code does not fit a recorded result, the input or the `calls` of its run, even if it is deterministic."""
 
 
 class Queued(NamedTuple):
@@ -123,6 +125,9 @@ class Branch:
             raise
         except BaseException as error:
             self.error = error
+            if self._open and not self.is_stopped:
+                # `asyncio.gather` raises the first error while its other calls still run.
+                await self.execution.outlast_effects(self.path)
         self._task = None
         if self.is_stopped:
             return
@@ -253,6 +258,8 @@ class Branch:
                 await begin(head)
         while journal.latest[key]["state"] == "waiting":
             await self._wait_for_entry(key)
+        if kind == "call" and journal.latest[key].get("error", {}).get("code") == "CALL_UNKNOWN":
+            await self.suspend(MismatchError(key, "is not in the `calls` with which the run began"))
         return self.take(journal.latest[key])
 
     def _pending_cancel(self) -> str | None:
@@ -275,7 +282,7 @@ class Branch:
         entry = self.execution.journal.find(key)
         if entry and entry["kind"] != kind:
             await self.diverge(key, f"was recorded as a {entry['kind']}, and is now a {kind}")
-        if entry and entry.get("digest", "") != digest:
+        if entry and entry.get("digest", "") not in (digest, HIDDEN_DIGEST):
             await self.diverge(key, "was recorded with other arguments")
         if entry:
             self.execution.unreached.reach(entry)

@@ -37,9 +37,9 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from .._worker.failures import PARKED, SuspendedError, TaskError, find_task_error, no_verdict
+from .._worker.failures import PARKED, PayloadError, SuspendedError, TaskError, find_task_error, no_verdict
 from . import branch as branches
-from .branch import Branch, DivergedError, Queued
+from .branch import Branch, DivergedError, MismatchError, Queued
 from .entries import WRITE_BYTES_MAX, WRITE_ENTRIES_MAX, Entry, StepError, copied
 from .flow import Flow
 from .host import Host, Page
@@ -147,6 +147,7 @@ class Execution:
         self._writer: asyncio.Task[None] | None = None
         # The open steps whose `started` entry was sent.
         self._effects: set[str] = set()
+        self._call_ended = asyncio.Event()
         # Whether the suspension can wait for all running steps.
         self._is_handover = True
         # The calls that the next entry with their key resumes.
@@ -188,6 +189,8 @@ class Execution:
             self.fail(self.suspension)
         elif self.is_scouting:
             self.end(Ending())
+        elif isinstance(root.error, PayloadError) and self.journal.read:
+            self.fail(MismatchError("input", f"does not fit the function's type ({root.error.message})"))
         elif root.error is not None:
             self.fail(self._explain(root.error))
         elif lost := self.unreached.lost_signal(is_final=True):
@@ -320,6 +323,12 @@ class Execution:
     def _has_awaited_steps(self) -> bool:
         return bool(self._effects or (self._is_handover and self.running_steps))
 
+    async def outlast_effects(self, path: str) -> None:
+        """Returns when no step with effects runs in or below a branch."""
+        while any(key.startswith(path) for key in self._effects):
+            self._call_ended.clear()
+            await self._call_ended.wait()
+
     def handover(self, has_effects: bool) -> SuspendedError | None:
         """Returns the ending before any step of a paused run, or before a step with effects on a worker that drains."""
         host, journal = self.host, self.journal
@@ -345,6 +354,7 @@ class Execution:
         """Cancels the gate of a call that is over."""
         self.waits.pop(key, None)
         self._effects.discard(key)
+        self._call_ended.set()
         self.running_steps.discard(key)
         if self.suspension is not None:
             self.notify()

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, NoReturn, TypeVar, overload
 
@@ -184,7 +185,7 @@ class Flow:
 
     async def sleep(self, name: str, duration: Duration, *, key: str | None = None) -> None:
         """Waits without a slot."""
-        fields = {"state": "waiting", "duration": milliseconds(duration)}
+        fields = {"state": "waiting", "duration": milliseconds(_not_negative(duration))}
         await self._call(name, key, lambda full_key: self._record(full_key, "sleep", "", fields))
 
     @overload
@@ -193,7 +194,7 @@ class Flow:
     async def signal(self, name: str, *, timeout: Duration | None, key: str | None = None) -> Signal | None: ...
     async def signal(self, name: str, *, timeout: Duration | None = None, key: str | None = None) -> Signal | None:
         """Takes the run's oldest signal with this name, or waits for one. After `timeout`, it returns `None`."""
-        fields = present(state="waiting", name=name, duration=milliseconds(timeout))
+        fields = present(state="waiting", name=name, duration=milliseconds(_not_negative(timeout)))
         entry = await self._call(name, key, lambda full_key: self._record(full_key, "signal", "", fields))
         if entry["state"] == "timedOut" and timeout is None:
             await self._branch.diverge(entry["key"], "has timed out, but now has no time limit")
@@ -213,7 +214,7 @@ class Flow:
         """Waits for a person's answer. A rejection and a timeout are answers that are not `approved`."""
 
         async def work(full_key: str) -> Entry:
-            content = question_fields(question)
+            content = question_fields(replace(question, timeout=_not_negative(question.timeout)))
             fields = {"state": "waiting", "question": await self._branch.encode_object(full_key, content)}
             return await self._record(full_key, "ask", await self._branch.digest(full_key, content), fields)
 
@@ -249,6 +250,12 @@ class Flow:
 
     def _record(self, key: str, kind: str, digest: str, fields: Fields) -> Awaitable[Entry]:
         return self._branch.replay(key, kind, digest, lambda head: self._branch.write({**head, **fields}))
+
+
+def _not_negative(duration: Duration | None) -> Duration | None:
+    """The time until a deadline is negative if the function continues after it."""
+    number = duration.total_seconds() if isinstance(duration, timedelta) else duration
+    return 0 if isinstance(number, (int, float)) and number < 0 else duration
 
 
 def _run_branch(code: Callable[..., Awaitable[Any]], arguments: tuple[Any, ...], branch: Branch) -> Awaitable[Any]:

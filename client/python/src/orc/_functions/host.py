@@ -25,6 +25,7 @@ class Host(ABC):
     """Once this is set, no function lingers, and steps with effects are left to another worker."""
 
     def __init__(self, context: Context, encoder: Encoder, threads: Threads) -> None:
+        context._has_flow = True
         self.context = context
         self.encoder = encoder
         self.threads = threads

@@ -17,7 +17,7 @@ from .._errors import UsageError
 from .._values import json_bytes
 from .._worker.failures import TaskError, crashed, error_body, find_task_error, no_verdict
 from .._worker.signatures import is_async, result_converter, unchanged
-from .branch import Branch, Fields, UnfitResultError
+from .branch import Branch, Fields, MismatchError
 from .entries import failure
 
 RETRY_DELAY_MAX = 60.0
@@ -62,7 +62,7 @@ async def run_step(branch: Branch, key: str, step: Step) -> Any:
     try:
         return convert(entry.get("value"))
     except (ValueError, TypeError, RecursionError) as error:
-        await branch.suspend(UnfitResultError(key, f"has a result that does not fit its return type ({error})"))
+        await branch.suspend(MismatchError(key, f"has a result that does not fit its return type ({error})"))
 
 
 async def _outcome(branch: Branch, key: str, step: Step, convert: Callable[[Any], Any]) -> Fields:
@@ -71,7 +71,7 @@ async def _outcome(branch: Branch, key: str, step: Step, convert: Callable[[Any]
         try:
             value = await _call(branch, key, step)
             break
-        except Exception as raised:
+        except (Exception, SystemExit) as raised:
             error = _failure(branch, key, raised)
         if any(no_verdict(error).values()) and not step.has_effects:
             await branch.suspend(error)
@@ -166,7 +166,7 @@ def _close(value: Any) -> None:
         value.close()
 
 
-def _failure(branch: Branch, key: str, raised: Exception) -> TaskError:
+def _failure(branch: Branch, key: str, raised: BaseException) -> TaskError:
     """The journal keeps only a code and a message, so the traceback goes to the task's log."""
     is_plain = isinstance(raised, TaskError) and raised.__cause__ is None
     trace = str(raised) if is_plain else "".join(traceback.format_exception(type(raised), raised, raised.__traceback__))

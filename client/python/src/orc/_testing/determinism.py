@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from .._functions.branch import DivergedError, UnfitResultError
+from .._functions.branch import DivergedError, MismatchError
 from .._functions.execution import Ending
 from .._functions.replay import Replay, ReversedReplay, TracingHost, reachable_keys
 from .._values import Encoder, json_bytes
@@ -93,8 +93,8 @@ class Auditor:
         return ending
 
     def check_divergence(self, error: DivergedError) -> None:
-        """Raises unless the entry comes from an earlier version of the code, or has a result of a wrong type."""
-        if isinstance(error, UnfitResultError):
+        """Raises unless the entry comes from an earlier version of the code, or the error needs no second execution."""
+        if isinstance(error, MismatchError):
             return
         if any(each["key"] == error.key and each["number"] <= self._inherited for each in self._journal.entries):
             return

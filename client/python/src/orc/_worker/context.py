@@ -70,6 +70,7 @@ class Context:
         # Set when the handler ends, which can be long before the event loop notices that.
         self._ended_in_time: bool | None = None
         self._is_parked = False
+        self._has_flow = False
         self._on_park: Callable[[TaskError], None] | None = None
         # One future for each call of `ask` whose request is on its way.
         self._asking: set[asyncio.Future[None]] = set()
@@ -117,7 +118,7 @@ class Context:
         """
         from .._api.orchestrator import Orchestrator
 
-        route, body = f"/tasks/{self.task_id}/questions", request_body(question, self.token)
+        route, body = self._question_request(question)
         loop = asyncio.get_running_loop()
         self._asking.add(sent := loop.create_future())
         try:
@@ -135,7 +136,7 @@ class Context:
         """Like `ask`, for a blocking handler."""
         from .._api.orchestrator import OrchestratorSync
 
-        route, body = f"/tasks/{self.task_id}/questions", request_body(question, self.token)
+        route, body = self._question_request(question)
         with OrchestratorSync(**self._client_settings(None)) as client:
             return self._answer_or_park(client.request("POST", route, body=body))
 
@@ -183,6 +184,12 @@ class Context:
 
     def _upload(self, value: Any) -> dict[str, Any]:
         return artifacts.upload(self.task_id, self.token, json_bytes(value, self._encoder))
+
+    def _question_request(self, question: Question) -> tuple[str, dict[str, Any]]:
+        if self._has_flow:
+            detail = "the context's `ask` would interrupt the function's other steps: use `flow.ask`, outside a step"
+            raise TaskError("FLOW_MISUSED", detail, retryable=False)
+        return f"/tasks/{self.task_id}/questions", request_body(question, self.token)
 
     def _answer_or_park(self, asked: Mapping[str, Any]) -> QuestionAnswer:
         if "answer" in asked and not self._is_parked:
