@@ -2882,6 +2882,7 @@ __name(quote, "quote");
 
 // src/functions/branch.js
 var WAITS = /* @__PURE__ */ new Set(["sleep", "signal", "call", "ask"]);
+var HIDDEN_DIGEST = "***";
 var DOUBTS = { interval: 50, looksMax: 100 };
 var Branch = class {
   static {
@@ -3031,6 +3032,10 @@ var Branch = class {
         entry = await this.#writer(key, call, entry.begunAfter)({ state: "failed", error });
       }
       if (entry.state === "waiting") entry = await this.#wait(entry);
+      if (call.kind === "call" && entry.error?.code === "CALL_UNKNOWN") {
+        this.diverge(key, "is not in the `calls` with which the run began");
+        return never();
+      }
       return this.accept(entry);
     });
   }
@@ -3145,7 +3150,7 @@ var Branch = class {
     if (!entry) return;
     if (entry.kind !== call.kind)
       this.diverge(key, `was recorded as a ${entry.kind}, but is now a ${call.kind}`);
-    else if ((entry.digest ?? "") !== (call.digest ?? ""))
+    else if ((entry.digest ?? "") !== (call.digest ?? "") && entry.digest !== HIDDEN_DIGEST)
       this.diverge(key, "was recorded with other arguments");
   }
   /**
@@ -4719,13 +4724,17 @@ async function replay(client, id, body, options) {
     rest
   );
   const route = path`/tasks/${id}/journal`;
-  const { input = payload } = await client.request("GET", route, { signal: options.signal });
+  const firstPage = await client.request("GET", route, { signal: options.signal });
+  const { input = payload } = firstPage;
   const task = { id, name, action, payload: input, runId: runId ?? void 0, stepId };
   let readError;
-  const sync = /* @__PURE__ */ __name(({ after: after2 }, signal) => client.request("GET", route, { query: { after: after2 }, signal }).catch((error) => {
-    readError = error;
-    throw error;
-  }), "sync");
+  const sync = /* @__PURE__ */ __name(async ({ after: after2 }, signal) => {
+    if (after2 === 0) return firstPage;
+    return client.request("GET", route, { query: { after: after2 }, signal }).catch((error) => {
+      readError = error;
+      throw error;
+    });
+  }, "sync");
   const outcome = await dryRun(body, { task, sync }, { ...options, client });
   if (readError) throw readError;
   if (outcome.type === "diverged")
@@ -4750,6 +4759,10 @@ var ASKER = /* @__PURE__ */ Symbol("asker");
 async function ask(context, question) {
   const asker = context?.[ASKER];
   if (!asker) throw usage("ask needs the context of a handler, as in `ask(context, { prompt })`");
+  if (asker.hasFlow) {
+    const message = "`ask` would interrupt the function's other steps: use `flow.ask`, outside a step";
+    throw new TaskError("FLOW_MISUSED", message, { retryable: false });
+  }
   const request = { body: { token: asker.ref.token, question }, signal: context.signal };
   const asked = asker.client.request("POST", path`/tasks/${asker.ref.taskId}/questions`, request);
   asker.sent = Promise.allSettled([asker.sent, asked]);
@@ -4774,7 +4787,9 @@ async function withFlow(context, body) {
   if (!asker?.lease || typeof body !== "function")
     throw usage("withFlow needs the context of a handler, as in `withFlow(context, (input, flow) => \u2026)`");
   const lease = asker.lease(context);
+  asker.hasFlow = true;
   const outcome = await execute(hostOf(context, asker, lease), body);
+  asker.hasFlow = false;
   switch (outcome.type) {
     case "returned":
       return (
@@ -4859,6 +4874,82 @@ __name(defineFunction, "defineFunction");
 
 // src/functions/testing/function-test.js
 init_errors();
+
+// src/worker/stored-values.js
+init_errors();
+var VALUES = /* @__PURE__ */ Symbol("values");
+var FILE = "value.json";
+var BLOCK = 512;
+var [MODE, OWNER, GROUP, SIZE, TIME, CHECKSUM, TYPE, MAGIC] = [100, 108, 116, 124, 136, 148, 156, 257];
+var [encoder4, decoder2] = [new TextEncoder(), new TextDecoder()];
+async function storeValue(context, value) {
+  const [json, values] = [
+    toJson(value) ?? "null",
+    /** @type {TestContext} */
+    context?.[VALUES]
+  ];
+  if (values) {
+    const id2 = `art_${values.size}`;
+    values.set(id2, json);
+    return { id: id2, sha256: "0".repeat(64), bytes: encoder4.encode(json).length };
+  }
+  const { client, ref } = askerOf(context);
+  const { id, sha256, bytes } = await client.request("POST", path`/tasks/${ref.taskId}/artifacts`, {
+    query: { token: ref.token, name: `value-${randomId()}` },
+    headers: { "content-type": "application/octet-stream" },
+    body: pack(encoder4.encode(json)),
+    signal: context.signal
+  });
+  return { id, sha256, bytes };
+}
+__name(storeValue, "storeValue");
+async function fetchValue(context, reference) {
+  const values = (
+    /** @type {TestContext} */
+    context?.[VALUES]
+  );
+  const json = values?.get(reference?.id);
+  if (json) return JSON.parse(json);
+  if (values) throw usage("fetchValue needs a reference that `storeValue` has returned in this test");
+  const asker = askerOf(context);
+  if (typeof reference?.id !== "string") throw usage("fetchValue needs a reference from `storeValue`");
+  const download = /* @__PURE__ */ __name((client) => client.request("GET", path`/artifacts/${reference.id}/content`, { signal: context.signal }), "download");
+  const archive = await download(context.client).catch((error) => {
+    if (!hasCode(error, "FORBIDDEN")) throw error;
+    return download(asker.client);
+  });
+  const text = /* @__PURE__ */ __name((start2, length) => decoder2.decode(archive.subarray(start2, start2 + length)), "text");
+  if (text(0, FILE.length + 1) !== `${FILE}\0`)
+    throw usage(`the artifact ${reference.id} is not from \`storeValue\``);
+  return JSON.parse(text(BLOCK, Number.parseInt(text(SIZE, TIME - SIZE), 8)));
+}
+__name(fetchValue, "fetchValue");
+function askerOf(context) {
+  const asker = context?.[ASKER];
+  if (!asker)
+    throw usage("the first argument must be the context of a handler, as in `storeValue(context, value)`");
+  return asker;
+}
+__name(askerOf, "askerOf");
+function pack(content) {
+  const archive = new Uint8Array((Math.ceil(content.length / BLOCK) + 3) * BLOCK);
+  const put = /* @__PURE__ */ __name((offset, text) => archive.set(encoder4.encode(text), offset), "put");
+  const octal = /* @__PURE__ */ __name((number, digits) => `${number.toString(8).padStart(digits, "0")}\0`, "octal");
+  put(0, FILE);
+  put(MODE, octal(420, 7));
+  put(OWNER, octal(0, 7));
+  put(GROUP, octal(0, 7));
+  put(SIZE, octal(content.length, 11));
+  put(TIME, octal(0, 11));
+  put(CHECKSUM, " ".repeat(8));
+  put(TYPE, "0");
+  put(MAGIC, "ustar\x0000");
+  const checksum = archive.subarray(0, BLOCK).reduce((sum, byte) => sum + byte, 0);
+  put(CHECKSUM, octal(checksum, 6));
+  archive.set(content, BLOCK);
+  return archive;
+}
+__name(pack, "pack");
 
 // src/functions/testing/determinism.js
 var SHOWN_LENGTH_MAX = 200;
@@ -5274,6 +5365,8 @@ var FunctionTest = class {
   #journal;
   #determinism;
   #attempt = new AbortController();
+  /** @type {Map<string, string>} */
+  #values = /* @__PURE__ */ new Map();
   /** @type {Set<Promise<void>>} */
   #stubs = /* @__PURE__ */ new Set();
   /** @type {Promise<void> | undefined} */
@@ -5457,9 +5550,10 @@ var FunctionTest = class {
     const journal = this.#journal;
     const log = /* @__PURE__ */ __name((...values) => void this.logs.push(logText(values)), "log");
     const costBefore = this.costUsd;
+    const context = detachedContext({ signal: this.#attempt.signal, client: this.#options.client, log });
     return {
       task: this.#task(),
-      context: detachedContext({ signal: this.#attempt.signal, client: this.#options.client, log }),
+      context: Object.assign(context, { [VALUES]: this.#values }),
       hasEntries: journal.length > 0,
       sync: /* @__PURE__ */ __name((request, signal) => request.entries ? this.#write(request) : journal.sync(request, signal), "sync"),
       spend: /* @__PURE__ */ __name(async (costUsd) => this.#spend(costBefore + costUsd), "spend"),
@@ -5566,64 +5660,6 @@ var FunctionTest = class {
     });
   }
 };
-
-// src/worker/stored-values.js
-init_errors();
-var FILE = "value.json";
-var BLOCK = 512;
-var [MODE, OWNER, GROUP, SIZE, TIME, CHECKSUM, TYPE, MAGIC] = [100, 108, 116, 124, 136, 148, 156, 257];
-var [encoder4, decoder2] = [new TextEncoder(), new TextDecoder()];
-async function storeValue(context, value) {
-  const { client, ref } = askerOf(context);
-  const { id, sha256, bytes } = await client.request("POST", path`/tasks/${ref.taskId}/artifacts`, {
-    query: { token: ref.token, name: `value-${randomId()}` },
-    headers: { "content-type": "application/octet-stream" },
-    body: pack(encoder4.encode(toJson(value) ?? "null")),
-    signal: context.signal
-  });
-  return { id, sha256, bytes };
-}
-__name(storeValue, "storeValue");
-async function fetchValue(context, reference) {
-  const asker = askerOf(context);
-  if (typeof reference?.id !== "string") throw usage("fetchValue needs a reference from `storeValue`");
-  const download = /* @__PURE__ */ __name((client) => client.request("GET", path`/artifacts/${reference.id}/content`, { signal: context.signal }), "download");
-  const archive = await download(context.client).catch((error) => {
-    if (!hasCode(error, "FORBIDDEN")) throw error;
-    return download(asker.client);
-  });
-  const text = /* @__PURE__ */ __name((start2, length) => decoder2.decode(archive.subarray(start2, start2 + length)), "text");
-  if (text(0, FILE.length + 1) !== `${FILE}\0`)
-    throw usage(`the artifact ${reference.id} is not from \`storeValue\``);
-  return JSON.parse(text(BLOCK, Number.parseInt(text(SIZE, TIME - SIZE), 8)));
-}
-__name(fetchValue, "fetchValue");
-function askerOf(context) {
-  const asker = context?.[ASKER];
-  if (!asker)
-    throw usage("the first argument must be the context of a handler, as in `storeValue(context, value)`");
-  return asker;
-}
-__name(askerOf, "askerOf");
-function pack(content) {
-  const archive = new Uint8Array((Math.ceil(content.length / BLOCK) + 3) * BLOCK);
-  const put = /* @__PURE__ */ __name((offset, text) => archive.set(encoder4.encode(text), offset), "put");
-  const octal = /* @__PURE__ */ __name((number, digits) => `${number.toString(8).padStart(digits, "0")}\0`, "octal");
-  put(0, FILE);
-  put(MODE, octal(420, 7));
-  put(OWNER, octal(0, 7));
-  put(GROUP, octal(0, 7));
-  put(SIZE, octal(content.length, 11));
-  put(TIME, octal(0, 11));
-  put(CHECKSUM, " ".repeat(8));
-  put(TYPE, "0");
-  put(MAGIC, "ustar\x0000");
-  const checksum = archive.subarray(0, BLOCK).reduce((sum, byte) => sum + byte, 0);
-  put(CHECKSUM, octal(checksum, 6));
-  archive.set(content, BLOCK);
-  return archive;
-}
-__name(pack, "pack");
 
 // src/worker/vars.js
 init_errors();

@@ -72,6 +72,10 @@ export type Asker = {
     lease?: (context: TaskContext) => Lease;
     setVars?: (vars: Record<string, unknown>) => void;
     /**
+     * Whether a durable function is running.
+     */
+    hasFlow?: boolean;
+    /**
      * Settles when all questions so far have reached the cluster.
      */
     sent?: Promise<unknown>;
@@ -86,6 +90,7 @@ export type AskingContext = TaskContext & {
  * @property {(reason: TaskError) => void} [park] Decides the result of the attempt, and aborts its signal.
  * @property {(context: TaskContext) => Lease} [lease] Lends the attempt to a durable function.
  * @property {(vars: Record<string, unknown>) => void} [setVars]
+ * @property {boolean} [hasFlow] Whether a durable function is running.
  * @property {Promise<unknown>} [sent] Settles when all questions so far have reached the cluster.
  */
 /** @typedef {TaskContext & { [ASKER]?: Asker }} AskingContext */

@@ -4,6 +4,15 @@ export type ValueReference = {
     sha256: string;
     bytes: number;
 };
+/** @import { Client } from '../client/client.js' */
+/** @import { TaskContext } from './attempt.js' */
+/** @import { AskingContext } from './questions.js' */
+/** @typedef {{ id: string, sha256: string, bytes: number }} ValueReference The reference of an artifact. */
+/** In a test's context, the JSON of the stored values by their ids. */
+export declare const VALUES: unique symbol;
+export type TestContext = TaskContext & {
+    [VALUES]?: Map<string, string>;
+};
 /**
  * Stores a JSON value as an artifact of the task's run. Return the reference in place of the value.
  * @param {TaskContext} context The second argument of the handler.
