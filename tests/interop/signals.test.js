@@ -1,4 +1,4 @@
-// Signals that outlast the run of their key.
+// Signals that outlast the run of their key, and signals from hooks.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -28,4 +28,55 @@ test("a signal that a run leaves does not start its old inputs after a newer run
     items.map((event) => event.data.data),
     ["v1"],
   );
+});
+
+/** Stores a workflow that takes the signal `go` of a hook and then `end`. Its runs share a group. */
+async function startHooked(t) {
+  const cluster = await startCluster(t, { env: { ORC_SECRET_HOOK: "secret" } });
+  await cluster.call("POST", "/workflows", {
+    name: "hooked",
+    triggers: { webhook: [{ id: "go", secret: "HOOK", signal: "go" }] },
+    concurrency: { group: "all" },
+    steps: [{ wait: { signal: "go" } }, { wait: { signal: "end" } }],
+  });
+  return {
+    cluster,
+    start: async () => (await cluster.call("POST", "/runs", { workflow: "hooked" })).runId,
+    deliver: (body) =>
+      cluster.request("POST", "/hooks/hooked/go", body, { "x-gitlab-token": "secret", "x-delivery-id": "one" }),
+    async fill(runId) {
+      for (let count = 0; count < 100; count++) await cluster.call("POST", `/runs/${runId}/signals/other`, {});
+    },
+    async received(runId) {
+      const { items } = await cluster.call("GET", `/events?since=0&run=${runId}&types=workflow.signalled`);
+      return items.map((event) => event.data.data);
+    },
+  };
+}
+
+test("a queued run with a full mailbox does not keep a hook's signal from the run ahead of it", async (t) => {
+  const { start, deliver, fill, received } = await startHooked(t);
+  const [active, queued] = [await start(), await start()];
+  await fill(queued);
+  for (let count = 0; count < 2; count++) assert.equal((await deliver({ paid: true })).status, 429);
+  assert.deepEqual(await received(active), [{ paid: true }]);
+});
+
+test("the repetition of a delivery that failed halfway signals no run twice", async (t) => {
+  const { cluster, start, deliver, fill, received } = await startHooked(t);
+  const [full, queued] = [await start(), await start()];
+  await cluster.call("POST", `/runs/${full}/signals/go`, {});
+  await fill(full);
+  assert.equal((await deliver({ paid: true })).status, 429);
+  await cluster.call("POST", `/runs/${full}/signals/end`, {});
+  await cluster.ended(full);
+  assert.equal((await deliver({ paid: true })).status, 200);
+  assert.deepEqual(await received(queued), [{ paid: true }]);
+});
+
+test("the signal of a shortened delivery names the fields that it lacks", async (t) => {
+  const { start, deliver, received } = await startHooked(t);
+  const runId = await start();
+  assert.equal((await deliver({ id: 7, failures: ["x".repeat(2 << 20)] })).status, 200);
+  assert.deepEqual(await received(runId), [{ id: 7, "orc.omitted": ["failures"] }]);
 });

@@ -26,27 +26,32 @@ pub(super) async fn to_runs(
     let (workflow, wanted) = (Text::from(name.as_str()), group.clone());
     gateway.cluster.read_barrier().await?;
     let runs = gateway.cluster.inspect(move |state: &State| state.members_of(&workflow, &wanted)).await?;
-    let mut reached = Vec::new();
+    let (mut reached, mut refusal) = (Vec::new(), None);
     for &run in &runs {
         let command = match forward.signal.clone() {
-            Some(name) => Command::SignalRun {
-                run,
-                name,
-                data: within(&delivery.payload.body.to_string(), "a signal's data")?,
-            },
+            Some(name) => Command::SignalRun { run, name, data: signal_data(delivery)? },
             None => {
                 Command::CancelRun { run, reason: format!("cancelled by the hook {}", delivery.hook).into() }
             }
         };
-        // The last command has the delivery's own key, which marks the whole delivery as handled.
-        let key = delivery
-            .idempotency(name)
-            .map(|own| if runs.last() == Some(&run) { own } else { for_run(own, run) });
-        let outcome = gateway.propose(key, command).await?;
+        // The last command has the delivery's own key, which marks the whole delivery as handled. After a
+        // delivery that failed halfway, the last run may be one that it has reached already.
+        let of_delivery = delivery.idempotency(name);
+        let of_run = of_delivery.map(|own| for_run(own, run));
+        let is_last = runs.last() == Some(&run)
+            && refusal.is_none()
+            && gateway.earlier_answer(delivery.call, of_run).await?.is_none();
+        let outcome = gateway.propose(if is_last { of_delivery } else { of_run }, command).await?;
         if !matches!(outcome.result, Err(Rejection::RunNotLive { .. })) {
-            gateway.accepted(delivery.call, outcome).await?;
-            reached.push(run);
+            match gateway.accepted(delivery.call, outcome).await {
+                Ok(_) => reached.push(run),
+                // A queued run with a full mailbox must not keep the signal from the run ahead of it.
+                Err(refused) => refusal = Some(refused),
+            }
         }
+    }
+    if let Some(refusal) = refusal {
+        return Err(refusal);
     }
     if reached.is_empty() {
         return Ok(ignored(&format!("the group `{group}` has no live run")));
@@ -71,6 +76,15 @@ fn group(stored: &Stored, forward: &Forward, trigger: &Value) -> Result<Text, Re
         Refusal::new(codes::VALIDATION_FAILED, format!("the hook's group does not fit this call: {error}"))
             .hint("give the hook a `group` for its own body, or a `filter` that excludes this call")
     })
+}
+
+/// The step that takes the signal has no `trigger.omitted`, so a shortened body names its own gaps.
+fn signal_data(delivery: &Delivery<'_>) -> Result<Json, Refusal> {
+    let mut body = delivery.payload.body.clone();
+    if let Some(fields) = body.as_object_mut().filter(|_| !delivery.payload.omitted.is_empty()) {
+        fields.insert("orc.omitted".to_owned(), Value::from(delivery.payload.omitted.clone()));
+    }
+    within(&body.to_string(), "a signal's data")
 }
 
 fn for_run(own: Idempotency, run: RunId) -> Idempotency {
