@@ -210,6 +210,15 @@ def test_a_worker_outlasts_the_errors_of_a_proxy_but_not_its_lack_of_websockets(
     assert len(proxy.requests) == 3
 
 
+def test_a_proxy_that_refuses_for_a_while_ends_no_attempt(cluster):
+    session = cluster.start(echo, follow_leader=False).welcome()
+    session.send("task", **ATTEMPT, action="echo", payload=1)
+    assert session.receive() == COMPLETE
+    cluster.refusals += [401, 403, 426]
+    session.socket.close()
+    assert (cluster.accept().hello["held"], cluster.refusals) == ([ATTEMPT], [])
+
+
 def test_run_leaves_the_event_loop_of_the_thread_alone(cluster):
     cluster.worker = worker = Worker(nodes=cluster.url)
 

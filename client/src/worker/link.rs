@@ -39,6 +39,9 @@ pub(super) enum LinkError {
     Socket(#[from] tungstenite::Error),
     #[error("the node refuses the session: {0}")]
     Refused(Box<Problem>),
+    /// Final only before the first session. Later, it is an outage of a proxy that has worked.
+    #[error("a proxy refuses the session: {0}")]
+    Blocked(Box<Problem>),
     #[error("the address answers {0}")]
     Unavailable(Box<Problem>),
     #[error("the node ended the session: {0}")]
@@ -70,7 +73,13 @@ impl From<OpenError> for LinkError {
             400..500 => node_problem(body).is_some(),
             _ => false,
         };
-        if is_final && !problem.retryable { Self::Refused(problem) } else { Self::Unavailable(problem) }
+        if !is_final || problem.retryable {
+            Self::Unavailable(problem)
+        } else if status == 426 || node_problem(body).is_none() {
+            Self::Blocked(problem)
+        } else {
+            Self::Refused(problem)
+        }
     }
 }
 

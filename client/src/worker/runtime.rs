@@ -166,10 +166,11 @@ impl Runtime {
             if std::mem::take(&mut is_moving) && !opened.as_ref().is_ok_and(is_at_leader) {
                 self.moves_after = Instant::now() + leader::PAUSE_MAX;
             }
+            let is_first = !*self.connected.borrow();
             match opened {
                 Ok(session) => {
                     let begun = Instant::now();
-                    let is_first = !self.connected.send_replace(true);
+                    self.connected.send_replace(true);
                     if is_first || outage.was_reported() {
                         (self.worker.on_connected)(self.worker.client.node(position));
                     }
@@ -191,9 +192,8 @@ impl Runtime {
                     }
                     outage = Outage::begin();
                 }
-                Err(LinkError::Refused(problem)) => {
-                    return Err(WorkerError::Refused(problem));
-                }
+                Err(LinkError::Refused(problem)) => return Err(WorkerError::Refused(problem)),
+                Err(LinkError::Blocked(problem)) if is_first => return Err(WorkerError::Refused(problem)),
                 Err(LinkError::Bye(ByeReason::Superseded)) => return Err(WorkerError::Superseded),
                 Err(error) => {
                     failures = failures.saturating_add(1);

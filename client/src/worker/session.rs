@@ -89,6 +89,7 @@ impl Connection {
         let path = paths::fill(paths::COMPONENT_CONNECT, &self.worker.id);
         let hello = encode_frame([&ComponentMessage::Hello(self.worker.hello(Vec::new()))]);
         let (mut position, mut failures, mut outage) = (client.preferred(), 0_u32, Outage::begin());
+        let mut is_first = true;
         loop {
             let open = async {
                 if let Some(retries) = failures.checked_sub(1) {
@@ -103,6 +104,7 @@ impl Connection {
             failures = failures.saturating_add(1);
             match opened {
                 Ok((link, welcome, first)) => {
+                    is_first = false;
                     let begun = Instant::now();
                     let first = first.into_iter().map(|received| received.message).collect();
                     if let Some(end) = self.serve(link, welcome, first).await {
@@ -114,6 +116,7 @@ impl Connection {
                     outage = Outage::begin();
                 }
                 Err(LinkError::Refused(problem)) => return Err(WorkerError::Refused(problem)),
+                Err(LinkError::Blocked(problem)) if is_first => return Err(WorkerError::Refused(problem)),
                 Err(LinkError::Bye(ByeReason::Superseded)) => return Err(WorkerError::Superseded),
                 Err(error) => {
                     let address = client.node(position);

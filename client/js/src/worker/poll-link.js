@@ -4,7 +4,7 @@
 import { path } from '../client/address.js';
 import { hasCode } from '../errors.js';
 import { TimeLimit } from '../time.js';
-import { isRefusal } from './protocol.js';
+import { isFromProxy, isRefusal } from './protocol.js';
 
 /** @import { RequestOptions, Transport } from '../client/transport.js' */
 /** @import { LinkOptions, NodeMessage } from './protocol.js' */
@@ -130,7 +130,7 @@ export class PollLink {
     const { receive } = this.#options;
     if (type === 'ack' || type === 'nack') receive({ type: 'settled', messageId, token, stale: true });
     if (type !== 'complete' && type !== 'fail') return;
-    if (isRefusal(error)) this.#answer('refused', taskId, token);
+    if (isRefusal(error) && !isFromProxy(error)) this.#answer('refused', taskId, token);
     else receive({ type: 'retry', taskId, token, retryAfter: RESEND_PAUSE });
   }
 

@@ -104,6 +104,14 @@ export function isRefusal(error) {
 }
 
 /**
+ * Whether a proxy has answered instead of a node, or has dropped the upgrade.
+ * @param {unknown} error
+ */
+export function isFromProxy(error) {
+  return error instanceof OrcError && (error.status === 426 || error.code.startsWith('HTTP_'));
+}
+
+/**
  * Cuts text, and replaces the unpaired surrogates that UTF-8 cannot hold.
  * @param {string} text
  * @param {number} lengthMax

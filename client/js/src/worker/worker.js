@@ -12,7 +12,7 @@ import { Inbox } from './inbox.js';
 import { LeaderWatch } from './leader-watch.js';
 import { Outlet } from './outlet.js';
 import { PollLink } from './poll-link.js';
-import { isRefusal } from './protocol.js';
+import { isFromProxy, isRefusal } from './protocol.js';
 import { SocketLink } from './socket-link.js';
 
 /** @import { Client } from '../client/client.js' */
@@ -442,11 +442,12 @@ export class Worker {
 
   /**
    * Whether connecting again cannot help. Before the first session, a strange answer means a wrong address.
+   * After it, the refusal of a proxy is an outage.
    * @param {unknown} error
    */
   #isFinal(error) {
     const isStrange = !(error instanceof OrcError) || hasCode(error, 'DECODE');
-    return isRefusal(error) || (isStrange && !this.#hasHadSession);
+    return this.#hasHadSession ? isRefusal(error) && !isFromProxy(error) : isRefusal(error) || isStrange;
   }
 
   #drain() {

@@ -24,6 +24,7 @@ class FakeNode {
   heartbeatInterval = 60_000;
   /** A frozen node accepts connections, and answers nothing. */
   isFrozen = false;
+  /** A number is the HTTP status with which a proxy answers. */
   refusesSessions = false;
   #cluster;
 
@@ -38,7 +39,8 @@ class FakeNode {
       socket.on('error', () => {});
       if (!this.refusesSessions) return this.sessions.push(new Session(this, request, socket));
       this.refusedCount++;
-      socket.destroy();
+      if (this.refusesSessions === true) socket.destroy();
+      else socket.end(`HTTP/1.1 ${this.refusesSessions} Refused\r\ncontent-length: 0\r\n\r\n`);
     });
     return Object.assign(this, await listen(t, server));
   }

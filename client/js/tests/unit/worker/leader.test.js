@@ -47,6 +47,13 @@ function scenario(name, play, clientOptions) {
 }
 
 describe('a worker with several addresses', { ...BOUNDED, concurrency: 2 }, () => {
+  scenario('keeps its attempt while a proxy refuses it', async ({ b, c, session }) => {
+    b.refusesSessions = 403;
+    session.cut();
+    assert.deepEqual((await c.session()).hello.held, [ATTEMPT]);
+    assert.equal(b.refusedCount, 1);
+  });
+
   scenario('starts at the leader, and moves to the next one with its attempt', async (stage) => {
     const { a, b, c, session, hold, elect } = stage;
     assert.deepEqual([b.sessions.length, session.query], [1, '?follow=leader']);

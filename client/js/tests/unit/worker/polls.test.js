@@ -48,10 +48,10 @@ describe('a session over polls', () => {
   it('keeps a result that only a proxy has answered', async (t) => {
     const { received, send } = await start(
       t,
-      ...[404, 500, 200].map((status) => text(status, 'text/html', 'no')),
+      ...[404, 403, 500, 200].map((status) => text(status, 'text/html', 'no')),
     );
-    for (let count = 0; count < 3; count++) await send(COMPLETE);
-    assert.deepEqual(received, ['welcome', 'retry', 'retry', 'retry']);
+    for (let count = 0; count < 4; count++) await send(COMPLETE);
+    assert.deepEqual(received, ['welcome', 'retry', 'retry', 'retry', 'retry']);
   });
 
   it('ignores a repeated delivery that arrives after the answer to its result', async (t) => {

@@ -96,7 +96,9 @@ class Runtime:
                 await self._session(position % len(nodes))
                 return
             except OrcError as error:
-                if not error.retryable:
+                # The refusal of a proxy that has worked is an outage.
+                is_from_proxy = error.status == 426 or error.code == f"HTTP_{error.status}"
+                if not error.retryable and not (is_from_proxy and self.connected.done()):
                     raise
                 self.last_failure = error
             began, self._session_began, now = self._session_began, None, time.monotonic()
