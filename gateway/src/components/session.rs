@@ -11,13 +11,13 @@ use futures::{
 };
 use orc_actors::{Connect, ConnectError, Goodbye, Order, SessionHandle, SessionLink};
 use orc_api::{
-    self,
+    self, abilities,
     session::{AttemptRef, Bye, ByeReason, ComponentMessage, Hello, NodeMessage, Welcome, encode_frame},
     setup::{WithSetup, WithVars},
 };
 use orc_domain::{
-    AccessRejection, BadId, Command, ComponentId, HeldAttempt, RegisterComponent, Rejection, SessionEnd,
-    Token, Unavailable,
+    AccessRejection, BadId, Command, ComponentId, HeldAttempt, RegisterComponent, Rejection, RuleChange,
+    SessionEnd, State, Task, Token, Unavailable,
 };
 use orc_workflow::surrogates;
 use tokio::{sync::mpsc, time::timeout};
@@ -60,6 +60,8 @@ const ORDERS_SPARE: usize = 256;
 const ANSWERS_MAX: usize = 256;
 /// The reason of a `bye` if the component's credential does not allow the session.
 const UNAUTHORIZED: &str = "unauthorized";
+/// The reason of a `bye` if another process with the same id must first finish a step with effects.
+const ID_IN_USE: &str = "id_in_use";
 
 /// Upgrades the connection to the WebSocket of a session.
 pub async fn connect(gateway: Arc<Gateway>, call: Call) -> Answered {
@@ -203,6 +205,9 @@ async fn open(
     })?;
     gateway.check_registration(caller, &info).map_err(|refusal| final_bye(UNAUTHORIZED.into(), refusal))?;
     gateway.confirm(caller).map_err(|_| bye(UNAUTHORIZED.into()))?;
+    if would_interrupt(gateway, &info, &held, following).await {
+        return Err(bye(ID_IN_USE.into()).into());
+    }
     let orders_max = 2 * info.slots as usize + ORDERS_SPARE;
     let coordinator = match gateway.actors() {
         Ok(actors) => actors.coordinator.clone(),
@@ -233,6 +238,33 @@ async fn open(
             ConnectError::Unavailable(_) => bye("unavailable".into()),
         })
     })
+}
+
+/// Whether a new process wants the id of a connected one that has an exclusive attempt. That one would exit, and
+/// kill its script halfway. A restart on the same disk need not wait, because the attempt has certainly ended.
+async fn would_interrupt(
+    gateway: &Gateway,
+    info: &RegisterComponent,
+    held: &[HeldAttempt],
+    following: &Following,
+) -> bool {
+    let Some(holder) = gateway.cluster.component(&info.id) else { return false };
+    let disk = info.labels.get(abilities::DISK.label);
+    let is_new = following.resumes.is_none()
+        && (following.process.is_none() || following.process != holder.process)
+        && (disk.is_none() || disk != holder.labels.get(abilities::DISK.label));
+    if !is_new || holder.live_session().is_none() {
+        return false;
+    }
+    let (id, held) = (info.id.clone(), held.to_vec());
+    let has_exclusive = move |state: &State| {
+        let is_left_out = |task: &Task| task.held_attempt().is_some_and(|attempt| !held.contains(&attempt));
+        state.has(RuleChange::AbsentWorkersAreAwaited)
+            && state
+                .attempts_on(&id)
+                .any(|task| task.absence.is_none() && is_left_out(task) && state.is_exclusive(task))
+    };
+    gateway.cluster.inspect(has_exclusive).await.unwrap_or(true)
 }
 
 fn bye(reason: ByeReason) -> Outgoing {
