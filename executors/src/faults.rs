@@ -155,7 +155,7 @@ impl Guarded {
             return async move { crate::checkpoint::seal::store(&ctx, &workdir).await }.boxed();
         }
         async move {
-            workspaces.record_attempt(&ctx);
+            workspaces.record_attempt(&ctx).map_err(|error| logged(&ctx, error))?;
             let (space, began, room) = (workspaces.space(), Instant::now(), workspaces.room());
             if let Some(notice) = ctx.setup().and_then(|setup| setup.workspace.as_ref()?.notice.as_ref()) {
                 ctx.log_to(&LogStream::System, notice.clone());

@@ -15,9 +15,9 @@ pub(crate) mod usage;
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, Write};
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use orc_api::abilities::{self, Ability};
@@ -61,7 +61,7 @@ struct Claim {
     space: space::Space,
     copies: Copies,
     attempts: attempts::Records,
-    _lock: File,
+    lock: Mutex<File>,
 }
 
 #[derive(Clone, Debug)]
@@ -166,8 +166,15 @@ impl Workspaces {
         spawn_blocking(measure).await.unwrap_or(true)
     }
 
-    pub(crate) fn record_attempt(&self, ctx: &TaskCtx) {
+    /// Fails if the root was deleted, and another worker has claimed its place.
+    pub(crate) fn record_attempt(&self, ctx: &TaskCtx) -> Result<(), TaskError> {
+        if self.0.lock_again().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
+            let root = self.0.root.path.display();
+            let message = format!("{root} was deleted, and another worker uses it now: restart this worker");
+            return Err(TaskError::new(crate::faults::WORKER_UNFIT, message));
+        }
         self.0.attempts.add(ctx);
+        Ok(())
     }
 
     pub(crate) fn disk_id(&self) -> &str {
@@ -274,13 +281,15 @@ impl Claim {
         let rank = |root: &Root| {
             let (same_cluster, is_empty) = (root.disk.serves(&nodes), root.is_empty());
             let is_own = root.disk.worker == worker && (same_cluster || worker.is_some());
-            (is_own || is_empty).then_some((is_own, same_cluster, !is_empty))
+            // Workers of one name have several roots if they have overlapped. The latest one has the live work.
+            let claimed_at = fs::metadata(root.path.join(DISK_FILE)).and_then(|file| file.modified()).ok();
+            (is_own || is_empty).then_some((is_own, same_cluster, !is_empty, claimed_at))
         };
         let best =
             free.into_iter().filter_map(|root| Some((rank(&root)?, root))).max_by_key(|(rank, _)| *rank);
         let (path, id) = match best {
             // An empty root may be a copy from a machine image, so it gets a new id.
-            Some(((true, _, true), root)) => (root.path, root.disk.id),
+            Some(((true, _, true, _), root)) => (root.path, root.disk.id),
             Some((_, root)) => (root.path, crate::random_name()),
             None => {
                 let path =
@@ -302,8 +311,25 @@ impl Claim {
             base,
             space: space::Space::new(&root.path),
             root,
-            _lock: lock,
+            lock: Mutex::new(lock),
         })
+    }
+
+    /// The lock ends with its folder if an operator deletes that. Without a new one, the next worker would claim
+    /// the root, and kill the scripts of this one.
+    fn lock_again(&self) -> io::Result<()> {
+        let mut lock = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let (path, held) = (&self.root.path, lock.metadata()?);
+        if fs::metadata(path).is_ok_and(|found| (found.dev(), found.ino()) == (held.dev(), held.ino())) {
+            return Ok(());
+        }
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.base)?;
+        let (_turn, _) = free_roots(&self.base)?;
+        DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+        let folder = File::open(path)?;
+        folder.try_lock()?;
+        *lock = folder;
+        self.root.write()
     }
 
     /// Lists the workspaces of this worker, and those of the cluster's stopped workers in the same base.
@@ -495,7 +521,7 @@ mod tests {
     /// Leaves a workspace behind, and returns the id of its disk.
     fn stop(workspaces: Workspaces) -> String {
         workspaces.enter(&WorkspaceOrder::new("w", true)).unwrap();
-        workspaces.0._lock.unlock().unwrap();
+        workspaces.0.lock.lock().unwrap().unlock().unwrap();
         workspaces.0.root.disk.id.clone()
     }
 
