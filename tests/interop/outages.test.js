@@ -1,7 +1,7 @@
 // Real workers and scripts through an outage of the cluster, and through a kill of the worker.
 
 import assert from "node:assert/strict";
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -140,6 +140,69 @@ test("the drain of a replacement neither waits for the deployment of its predece
   await eventually("the first worker is back", async () => !(await cluster.call("GET", `/runs/${runId}`)).waitingFor);
   site.openGate();
   assert.equal((await cluster.ended(runId)).status, "completed");
+});
+
+test("a second worker with the same name does not break off a deployment", async (t) => {
+  const site = await startSite(t);
+  const first = site.startDeployer("disk");
+  const runId = await site.beginDeployment();
+  const second = site.startDeployer("disk");
+  await eventually("the second worker has an answer", () => /keeps trying|Connected/.test(second.output));
+  assert.doesNotMatch(second.output, /Connected/);
+  site.openGate();
+  assert.equal((await site.cluster.ended(runId)).status, "completed");
+  await eventually("the second worker takes over", () => first.output.includes("took over"));
+});
+
+test("a proxy that refuses the worker for a while does not break off its deployment", async (t) => {
+  const site = await startSite(t);
+  const worker = site.startDeployer("disk");
+  const runId = await site.beginDeployment();
+  const mend = site.relay.refuse(403);
+  await eventually("the worker decides", () => site.relay.refusedUpgrades > 1 || worker.child.exitCode !== null);
+  assert.equal(worker.child.exitCode, null, worker.output);
+  mend();
+  site.openGate();
+  assert.equal((await site.cluster.ended(runId)).status, "completed");
+});
+
+test("a worker whose folder was deleted does not lose its deployment to the next worker there", async (t) => {
+  const site = await startSite(t);
+  const { cluster } = site;
+  const disk = join(cluster.folder, "disk");
+  const first = site.startWorker(`--workspaces=${disk}`);
+  await eventually("the worker has connected", () => first.output.includes("Connected"));
+  rmSync(disk, { recursive: true });
+  await cluster.ended(await site.start({ steps: [{ run: "true", workspace: true }] }));
+  const runId = await site.beginDeployment();
+  const second = site.startWorker(`--workspaces=${disk}`);
+  await eventually("the second worker has connected", () => second.output.includes("Connected"));
+  site.openGate();
+  assert.equal((await cluster.ended(runId)).status, "completed");
+});
+
+describe("a restart frees the group although an earlier worker of that name has left its folder", () => {
+  // The order in which a folder is listed must not decide.
+  for (const earlier of ["1", "2"]) {
+    test(`as number ${earlier}`, async (t) => {
+      const site = await startSite(t);
+      const disk = join(site.cluster.folder, "disk");
+      const worker = site.startDeployer("disk");
+      const runId = await site.beginDeployment();
+      await worker.kill();
+      if (earlier === "1") renameSync(join(disk, "1"), join(disk, "2"));
+      const description = join(disk, earlier, "disk.json");
+      mkdirSync(join(disk, earlier));
+      writeFileSync(join(disk, earlier, "attempt.task_1.1"), "");
+      const nodes = [`http://${HOST}:${site.relay.port}`];
+      writeFileSync(description, JSON.stringify({ id: "earlier", worker: "deployer", nodes }));
+      utimesSync(description, 1, 1);
+      const restarted = site.startDeployer("disk");
+      await eventually("the worker has connected", () => restarted.output.includes("Connected"));
+      assert.notEqual((await site.cluster.call("GET", "/components/deployer")).labels["orc.disk"], "earlier");
+      assert.equal((await site.cluster.ended(runId)).error.code, "OUTCOME_UNKNOWN");
+    });
+  }
 });
 
 test("the removal of a connected worker does not free the group of its deployment", async (t) => {

@@ -63,14 +63,20 @@ export async function startNginx(t, upstreamPort) {
 /**
  * Starts a TCP relay that delays data and the end of a connection by `delayMs` in each direction.
  * `cut()` breaks all connections, also new ones, until the function that it returns is called. `freeze()` likewise
- * holds back all data, and discards that of connections which end meanwhile.
+ * holds back all data, and discards that of connections which end meanwhile. `refuse(status)` is a cut that answers
+ * new connections with an HTTP status.
  */
 export async function startRelay(t, upstreamPort, delayMs) {
-  const relay = { port: 0, connections: 0, closedByUpstream: 0 };
+  const relay = { port: 0, connections: 0, closedByUpstream: 0, refusedUpgrades: 0 };
   const sockets = [];
-  let isCut = false;
+  let [isCut, refusal] = [false, undefined];
+  relay.refuse = (status) => {
+    const mend = relay.cut();
+    refusal = status;
+    return mend;
+  };
   relay.cut = () => {
-    isCut = true;
+    [isCut, refusal] = [true, undefined];
     for (const socket of sockets.splice(0)) socket.destroy();
     return () => (isCut = false);
   };
@@ -88,8 +94,13 @@ export async function startRelay(t, upstreamPort, delayMs) {
     from.on("end", () => later(() => to.end()));
     from.on("error", () => later(() => to.destroy()));
   };
+  const refuse = (client) =>
+    client.on("error", client.destroy).once("data", (request) => {
+      if (/^upgrade:/im.test(request)) relay.refusedUpgrades += 1;
+      client.end(`HTTP/1.1 ${refusal} Refused\r\ncontent-length: 0\r\nconnection: close\r\n\r\n`);
+    });
   const server = createServer({ noDelay: true }, (client) => {
-    if (isCut) return client.destroy();
+    if (isCut) return refusal ? refuse(client) : client.destroy();
     const upstream = connect({ host: HOST, port: upstreamPort, noDelay: true });
     sockets.push(client, upstream);
     relay.connections += 1;
