@@ -6,16 +6,17 @@ use orc_internal::json_text::{self, token_length};
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-/// Parses JSON. An integer becomes a string if parsing would change its digits. Rejects
-/// [`json_text::RESERVED_KEY`].
+/// Parses JSON. An integer becomes a string if parsing would change its digits, and so does a number that is too large
+/// for a double. Rejects [`json_text::RESERVED_KEY`].
 pub fn parse(text: &str) -> serde_json::Result<Value> {
     json_text::check(text)?;
     let (mut quoted, mut copied, mut at) = (String::new(), 0, 0);
     while let Some(byte) = text.as_bytes().get(at) {
         let start = at;
         at += token_length(&text[at..]);
-        if matches!(byte, b'-' | b'0'..=b'9') && is_long_integer(&text[start..at]) {
-            quoted.extend([&text[copied..start], "\"", &text[start..at], "\""]);
+        let token = &text[start..at];
+        if matches!(byte, b'-' | b'0'..=b'9') && (is_long_integer(token) || overflows_double(token)) {
+            quoted.extend([&text[copied..start], "\"", token, "\""]);
             copied = at;
         }
     }
@@ -33,6 +34,10 @@ pub(crate) fn is_long_integer(text: &str) -> bool {
         && text.parse::<i64>().is_err()
         && text.parse::<u64>().is_err()
         && text.parse::<f64>().is_ok_and(|double| double.to_string() != text)
+}
+
+fn overflows_double(number: &str) -> bool {
+    number.contains(['e', 'E', '.']) && number.parse::<f64>().is_ok_and(f64::is_infinite)
 }
 
 /// Estimates the memory of a parsed value, which can be 80 times the length of its text.
@@ -56,6 +61,12 @@ pub(crate) fn memory_bytes(value: &Value) -> usize {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_number_beyond_a_double_keeps_its_text_and_its_neighbours() {
+        assert_eq!(parse("[1e999, -1.5E+400, 1e308, 2]").unwrap(), json!(["1e999", "-1.5E+400", 1e308, 2]));
+        assert!(parse("[1.e999]").is_err());
+    }
 
     #[test]
     fn integers_beyond_64_bits_keep_their_digits() {
