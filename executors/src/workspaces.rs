@@ -18,7 +18,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use orc_api::abilities::{self, Ability};
 use orc_client::wire::LogStream;
@@ -79,6 +79,8 @@ struct Disk {
     worker: Option<String>,
     /// The addresses that the last worker used. They keep the roots of different clusters apart.
     nodes: Vec<String>,
+    /// The [`birthmark`] of the root when the file was written. Releases up to 0.3.0 wrote none.
+    birthmark: Option<String>,
 }
 
 /// The folder of a workspace. It is not removed while this value exists.
@@ -280,7 +282,7 @@ impl Claim {
         let (_turn, free) = free_roots(&base)?;
         let rank = |root: &Root| {
             let (same_cluster, is_empty) = (root.disk.serves(&nodes), root.is_empty());
-            let is_own = root.disk.worker == worker && (same_cluster || worker.is_some());
+            let is_own = root.disk.worker == worker && (same_cluster || worker.is_some()) && !root.is_copy();
             // Workers of one name have several roots if they have overlapped. The latest one has the live work.
             let claimed_at = fs::metadata(root.path.join(DISK_FILE)).and_then(|file| file.modified()).ok();
             (is_own || is_empty).then_some((is_own, same_cluster, !is_empty, claimed_at))
@@ -298,7 +300,7 @@ impl Claim {
                 (path.ok_or_else(full)?, crate::random_name())
             }
         };
-        let root = Root { path, disk: Disk { id, worker, nodes }, pod: None };
+        let root = Root { path, disk: Disk { id, worker, nodes, birthmark: None }, pod: None };
         // The worker must start on a full disk, because it frees that disk.
         root.write().or_else(|error| {
             if error.kind() == io::ErrorKind::StorageFull && root.path.is_dir() { Ok(()) } else { Err(error) }
@@ -358,6 +360,13 @@ fn folder_names(parent: &Path) -> impl Iterator<Item = String> {
     let entries = fs::read_dir(parent).into_iter().flatten().flatten();
     let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
     folders.filter_map(|entry| entry.file_name().into_string().ok())
+}
+
+/// A value that survives a restart and a rename, and that no program can give to a copy of the folder.
+fn birthmark(folder: &Path) -> Option<String> {
+    let found = fs::metadata(folder).ok()?;
+    let age = found.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    Some(age.map_or_else(|| format!("inode {}", found.ino()), |age| format!("created {}", age.as_nanos())))
 }
 
 impl Disk {
@@ -423,6 +432,12 @@ impl Root {
         }
     }
 
+    /// The cluster takes the return of a disk id as proof that the scripts on that disk have ended. A copy proves
+    /// nothing, because its original may still be in use.
+    fn is_copy(&self) -> bool {
+        self.disk.birthmark.is_some() && self.disk.birthmark != birthmark(&self.path)
+    }
+
     fn is_empty(&self) -> bool {
         folder_names(&self.path).chain(attempts::left_in(&self.path)).next().is_none()
     }
@@ -435,7 +450,9 @@ impl Root {
     fn write(&self) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.path)?;
         let mut file = tempfile::NamedTempFile::new_in(&self.path)?;
-        file.write_all(&serde_json::to_vec(&self.disk)?)?;
+        // An overlay file system replaces a folder of its image at the first write, so the mark is read afterwards.
+        let disk = Disk { birthmark: birthmark(&self.path), ..self.disk.clone() };
+        file.write_all(&serde_json::to_vec(&disk)?)?;
         file.as_file().sync_data()?;
         file.persist(self.path.join(DISK_FILE))?;
         Ok(())
@@ -536,6 +553,20 @@ mod tests {
         assert_eq!(stop(start((Some("x"), "moved"))), disks[2]);
         let [first, second] = [(None, "a"); 2].map(start).map(stop);
         assert!(first == disks[0] && !disks.contains(&second));
+    }
+
+    #[test]
+    fn a_copy_of_a_root_is_another_disk_and_a_renamed_root_is_not() {
+        let folder = tempfile::tempdir().unwrap();
+        let [base, copy, renamed] = ["base", "copy", "renamed"].map(|name| folder.path().join(name));
+        let disk = stop(open(&base, Some("x"), "a"));
+        // The clock of a file system has ticks of up to 10 ms.
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-c", "sleep 0.02 && cp -a base copy"]).current_dir(&folder);
+        assert!(shell.status().unwrap().success());
+        fs::rename(&base, &renamed).unwrap();
+        assert_ne!(stop(open(&copy, Some("x"), "a")), disk);
+        assert_eq!(stop(open(&renamed, Some("x"), "a")), disk);
     }
 
     #[test]
