@@ -12,7 +12,7 @@ use super::{
     first_line,
     pages::LIST_MAX,
     rest::{Need, Repository, by_host},
-    status_runs::{Files, last_results},
+    status_runs::by_order_of_runs,
     unavailable,
     workflows::run_in_link,
 };
@@ -51,13 +51,7 @@ impl Repository<'_> {
             failure => self.explain(Need::Code, failure),
         };
         let listed = self.listed_statuses(sha, pull_request).await.map_err(explain)?;
-        let (mut failed, mut all) = (last_results(listed.clone(), &Files::new()), newest(listed));
-        // Gitea Actions replaces the status of a red or cancelled job when a later run skips that job.
-        failed.retain(|job| {
-            matches!(job.state, SentState::Red | SentState::Cancelled)
-                && all.iter().any(|later| later.is_skipped && later.name == job.name)
-        });
-        all.extend(failed);
+        let mut all = by_order_of_runs(newest(listed.clone()), listed);
         for status in &mut all {
             status.url = self.link(status.url.as_deref());
         }
@@ -123,7 +117,10 @@ fn status(service: Service, answer: &Value) -> Result<Listed, Malformed> {
     let (name, word): (String, String) = (field(answer, name_field)?, field(answer, state_field)?);
     // An optional job of GitLab decides nothing, and may never be started.
     let is_optional = answer["allow_failure"] == true;
-    let suite = answer["target_url"].as_str().filter(|_| service == Service::Gitea).and_then(run_in_link);
+    // A link with an origin is another system's, such as GitHub Actions for a mirror.
+    let link =
+        answer["target_url"].as_str().filter(|link| service == Service::Gitea && link.starts_with('/'));
+    let suite = link.and_then(run_in_link);
     let state = match word.as_str() {
         _ if is_optional => SentState::Green,
         // `orc` sends this word for a run without a verdict, and Jenkins for a failed build.
