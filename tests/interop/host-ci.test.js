@@ -99,6 +99,27 @@ describe("the host's own CI", { concurrency: true }, () => {
     assert.equal((await cluster.ended((await runOf(cluster, repository, green, { file: ".orc/deploy.yaml" })).id)).status, "completed");
   });
 
+  test("a green workflow with a namesake has no verdict and stops its deployment, and each says why", async (t) => {
+    const deploy = { name: "Deploy", triggers: { push: { paths: ["app"] } }, steps: [{ id: "deploy", environment: "live", run: "true" }] };
+    const text = workflow("CI", "{ push: { paths: [app] } }");
+    const host = await connect(t, cluster, { [CI_FILE]: text, ".github/workflows/other.yml": text }, "namesake");
+    const { repository } = host;
+    const runner = await startRunner(repository);
+    await orc("repo", "env", "set", repository.name, "live", `--after=${CI_FILE}`);
+    const sha = await host.push({ ".orc/deploy.yaml": JSON.stringify(deploy), app: "1" });
+    const job = () => until("Gitea has a job", runner.take);
+    // The other job keeps running, and Gitea shows no sign of it.
+    await runner.finish([await job(), await job()].find(({ context }) => context.workflow === "ci.yml"), true);
+    await until("the verdict is unknown", async () => {
+      const { files } = (await cluster.call("GET", `${pathOf(repository)}/verdicts`)).items.find((each) => each.sha === sha);
+      return files.find((row) => row.file === CI_FILE).status === "none";
+    });
+    const { id } = await runOf(cluster, repository, sha, { file: ".orc/deploy.yaml" });
+    const error = await until("the deployment fails", async () => (await cluster.call("GET", `/runs/${id}`)).error);
+    assert.match(error.message, /several jobs of the same name on this commit: give each/);
+    assert.match((await cluster.orc(["repo", "check", repository.name])).output, /an environment waits for ci.yml/);
+  });
+
   test("a script's failed test is named in the status, the error and the agent's feedback", async (t) => {
     const tests = `const test = require("node:test");
       for (let i = 0; i < 500; i++) test(i === 250 ? "refund keeps the tax" : "price " + i, () => { if (i === 250 && require("fs").existsSync("broken")) throw new Error("expected 119, got 100"); });`;

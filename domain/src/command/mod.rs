@@ -679,7 +679,7 @@ impl DeliveryCommand {
             DeliveryCommand::Intake {
                 command:
                     IntakeCommand::ReportLineage {
-                        lineage: Lineage::Diverged | Lineage::Red | Lineage::Untested,
+                        lineage: Lineage::Diverged | Lineage::Red | Lineage::Untested | Lineage::Ambiguous,
                         ..
                     },
                 ..

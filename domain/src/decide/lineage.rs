@@ -12,6 +12,7 @@ use crate::{
 /// The code of a deployment that fails, where [`OUTDATED`] would skip it.
 pub(crate) const DEPLOYMENT_OUTDATED: &str = "DEPLOYMENT_OUTDATED";
 const DEPLOYMENT_UNTESTED: &str = "DEPLOYMENT_UNTESTED";
+const RETRY: &str = "once that has passed, retry the run";
 const OLDER_COMMIT: &str = "this older commit";
 
 /// Ends a queued deployment or rollback if a newer run has started in its environment.
@@ -81,8 +82,12 @@ fn decide(state: &State, run: &Run, lineage: Lineage) -> Option<Event> {
     let is_by_person = top.origin.by == StartedBy::Api;
     let reason = match (lineage, &row.latest) {
         (Lineage::Withdrawn, _) => withdrawn(git),
-        (Lineage::Red, _) => return Some(untested(run, row, "has failed on")),
-        (Lineage::Untested, _) => return Some(untested(run, row, "has no result for")),
+        (Lineage::Red, _) => return Some(untested(run, row, "has failed on", RETRY)),
+        (Lineage::Untested, _) => return Some(untested(run, row, "has no result for", RETRY)),
+        (Lineage::Ambiguous, _) => {
+            let fix = "give each workflow and each job its own `name`, or use the token of an owner";
+            return Some(untested(run, row, "keeps one status for several jobs of the same name on", fix));
+        }
         (Lineage::RolledBack, _) if !is_by_person => {
             format!("the environment `{name}` was rolled back from this commit")
         }
@@ -116,9 +121,9 @@ fn decide(state: &State, run: &Run, lineage: Lineage) -> Option<Event> {
     Some(refused(state, run, &reason, !is_by_person))
 }
 
-fn untested(run: &Run, Environment { name, after, .. }: &Environment, fault: &str) -> Event {
+fn untested(run: &Run, Environment { name, after, .. }: &Environment, fault: &str, fix: &str) -> Event {
     let message = format!(
-        "the environment `{name}` needs {}, and the host's CI {fault} this commit: once that has passed, retry the run",
+        "the environment `{name}` needs {}, and the host's CI {fault} this commit: {fix}",
         after.join(" and ")
     );
     hold::failed(run, Failure::new(DEPLOYMENT_UNTESTED, message))

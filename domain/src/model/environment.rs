@@ -130,10 +130,12 @@ pub enum Lineage {
     Unordered,
     /// It lacks that commit, which another ref has deployed, and it is not evidently newer. Requires [`Rules::V7`].
     Diverged,
-    /// A workflow of [`Environment::after`] has failed on it. Requires [`Rules::V7`], like the next one.
+    /// A workflow of [`Environment::after`] has failed on it. Requires [`Rules::V7`], like the next two.
     Red,
     /// Such a workflow was skipped or cancelled, or has not begun in time.
     Untested,
+    /// Such a workflow looks green, but another job of the same name may hide the result of one of its jobs.
+    Ambiguous,
 }
 
 /// One execution of a step with `environment`.

@@ -178,7 +178,11 @@ fn a_withdrawn_deployment_fails_if_a_person_has_started_it() {
 
 #[test]
 fn a_commit_that_the_hosts_ci_has_not_passed_is_not_deployed() {
-    for (lineage, fault) in [(Lineage::Red, "has failed on"), (Lineage::Untested, "has no result for")] {
+    for (lineage, fault) in [
+        (Lineage::Red, "has failed on"),
+        (Lineage::Untested, "has no result for"),
+        (Lineage::Ambiguous, "keeps one status"),
+    ] {
         let mut cluster = shop();
         let change = ProtectionChange { after: Some(vec!["ci.yml".into()]), ..ProtectionChange::default() };
         cluster.ok(RepositoryCommand::SetEnvironment {

@@ -3,7 +3,7 @@
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
-use orc_domain::{GitOrigin, RepositorySettings};
+use orc_domain::{GitOrigin, RepositorySettings, Text};
 use orc_internal::git_host::{ForkRules, Hindrance, HostError, HostKind, MergeMethod, MergeRules, Right};
 use orc_workflow::definition::repository::HeadSource;
 
@@ -14,6 +14,7 @@ use crate::repositories::host_ci::{HostCi, Workflow, file_name, formalities::is_
 const APP_FILES: [&str; 2] = [".github/dco.yml", ".github/semantic.yml"];
 /// How many open pull requests are searched for the checks of apps.
 const SAMPLED_PULLS_MAX: usize = 3;
+const RENAME: &str = "give each workflow and each job its own `name`, or use the token of an owner";
 
 impl Host<'_> {
     fn ci(&self) -> HostCi<'_> {
@@ -117,7 +118,23 @@ impl Host<'_> {
                      landing may have to wait for a person",
                     files.join(", ")
                 ),
-                "give each workflow and each job its own `name`, or use the token of an owner",
+                RENAME,
+            ),
+            Err(error) => findings.refused("checks", &error),
+        }
+    }
+
+    /// `awaited` has the workflows in the `after` of any environment.
+    pub(super) async fn check_awaited_names(&self, sha: &str, awaited: &[Text], findings: &mut Findings) {
+        match self.ci().awaited_namesake(sha, Some(self.files.branch.as_str()), awaited).await {
+            Ok(None) => {}
+            Ok(Some(file)) => findings.fail(
+                "checks",
+                format!(
+                    "an environment waits for {file}, which has a job with the name of another. Gitea keeps one status \
+                     for both, so each deployment fails with DEPLOYMENT_UNTESTED"
+                ),
+                RENAME,
             ),
             Err(error) => findings.refused("checks", &error),
         }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use orc_actors::CoordinatorHandle;
 use orc_api::RepoChecks;
-use orc_domain::{Component, Repository, RuleChange, State};
+use orc_domain::{Component, Repository, RuleChange, State, Text};
 use orc_internal::git_host::HostError;
 use orc_workflow::definition::Compiler;
 
@@ -75,6 +75,12 @@ impl Repositories {
         host.check_tests(&sha, findings).await;
         host.check_results(&sha, findings).await;
         host.check_names(&sha, findings).await;
+        let repo = repository.name.clone();
+        let awaited = move |state: &State| -> Vec<Text> {
+            state.environments_of(&repo).flat_map(|row| row.after.iter().cloned()).collect()
+        };
+        let awaited = self.cluster.inspect(awaited).await?;
+        host.check_awaited_names(&sha, &awaited, findings).await;
         host.check_token(findings).await;
         host.check_merges(findings).await;
         host.check_rules(findings).await;

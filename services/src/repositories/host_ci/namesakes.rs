@@ -3,7 +3,7 @@
 //! Gitea lists its runs only for an owner. Any other token sees one status for each `WORKFLOW / JOB (EVENT)`, so a job
 //! that has passed hides a namesake that is still running or has failed.
 
-use orc_domain::GitOrigin;
+use orc_domain::{GitOrigin, Text};
 use orc_internal::git_host::{Diff, HostError, HostKind, PullRequest, Right};
 use orc_workflow::definition::repository::{HostFile, is_host_workflow_path};
 
@@ -23,6 +23,7 @@ impl HostCi<'_> {
         checks: &Checks,
         request: &PullRequest,
     ) -> Result<Vec<String>, HostError> {
+        // The right costs one request, and saves an owner's token those for the files.
         if checks.runs().is_empty() || !self.sees_only_names().await? {
             return Ok(Vec::new());
         }
@@ -58,8 +59,23 @@ impl HostCi<'_> {
             .await
     }
 
+    /// A file among the paths `awaited` whose jobs may be hidden after a push of the commit `sha`.
+    pub(in crate::repositories) async fn awaited_namesake(
+        self,
+        sha: &str,
+        branch: Option<&str>,
+        awaited: &[Text],
+    ) -> Result<Option<String>, HostError> {
+        if awaited.is_empty() || !self.sees_only_names().await? {
+            return Ok(None);
+        }
+        let workflows = self.workflows(sha, |_| true).await?;
+        let hidden = confused(&pushed(&workflows, branch), HostFile::shares_job_with);
+        Ok(hidden.into_iter().find(|file| awaited.iter().any(|path| file_name(path) == file.as_str())))
+    }
+
     /// The files whose jobs may hide each other after a push. `branch` is `None` for a tag.
-    pub(in crate::repositories) async fn namesakes_of_push(
+    pub(super) async fn namesakes_of_push(
         self,
         workflows: &[Workflow],
         branch: Option<&str>,

@@ -7,7 +7,7 @@ use orc_domain::{
     DeliveryVia, GitEvent, GitOrigin, HeadChange, IntakeCommand, Lineage, PendingDelivery, RefChange,
     RuleChange, Text, Timestamp,
 };
-use orc_internal::git_host::{HostError, HostKind, Remote, SentState, WorkflowRun};
+use orc_internal::git_host::{HostError, Remote, SentState, WorkflowRun};
 use serde_json::{Value, json};
 
 use super::{
@@ -145,13 +145,11 @@ impl Turn<'_> {
                 Some(_) | None => return Ok(Gate::Closed(Lineage::Untested)),
             }
         }
-        if matches!(gate, Gate::Open) && !after.is_empty() && remote.kind == HostKind::Gitea {
-            let ci = HostCi { hosts: self.hosts, remote: &remote };
-            let workflows = ci.workflows(&git.sha, |_| true).await?;
-            let hidden = ci.namesakes_of_push(&workflows, git.branch.as_deref()).await?;
-            if after.iter().any(|path| hidden.iter().any(|file| file == file_name(path))) {
-                return Ok(Gate::Closed(Lineage::Untested));
-            }
+        let ci = HostCi { hosts: self.hosts, remote: &remote };
+        if matches!(gate, Gate::Open)
+            && ci.awaited_namesake(&git.sha, git.branch.as_deref(), after).await?.is_some()
+        {
+            return Ok(Gate::Closed(Lineage::Ambiguous));
         }
         Ok(gate)
     }
