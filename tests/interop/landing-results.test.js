@@ -7,8 +7,12 @@ import { after, before, describe, test } from "node:test";
 import { MERGE, shareGitea } from "./changes/hosts.js";
 import { CI, LAND, WITH_SECRET, connectGitHub, propose, until, workflow } from "./changes/landings.js";
 import { scope, startCluster } from "./cluster.js";
-import { runsOf } from "./gitea/connect.js";
+import { pathOf, runsOf } from "./gitea/connect.js";
 import { startRunner } from "./gitea/runner.js";
+
+const EDITS = workflow("CI", "{ pull_request: { types: [opened, edited] } }");
+const TITLE = `  title:\n    runs-on: ubuntu-latest\n    steps: [{ run: "true" }]\n`;
+const NEEDS_TITLE = "    needs: title\n";
 
 const file = scope();
 let cluster, connect;
@@ -19,20 +23,31 @@ before(async () => {
 });
 after(() => file.close());
 
-/** A person's pull request on Gitea. `land` gives the command, and returns the first answer. */
-async function offer(t, files, { account, message } = {}) {
+/** A person's pull request on Gitea. */
+async function offer(t, files, { account, message, change = { "src/a": "" } } = {}) {
   const host = await connect(t, cluster, { ".orc/land.yaml": LAND, ".orc/merge.yaml": MERGE, ...files }, account);
   const { repository } = host;
   const runner = await startRunner(repository);
-  const sha = await repository.push({ "src/a": "" }, { branch: "topic", message });
+  const sha = await repository.push(change, { branch: "topic", message });
   const number = await repository.pullRequest("topic");
-  const answer = async () => (await host.comments(number)).find(({ body }) => /waits, because it (has no result|depends)|without a verdict|cannot tell|not merged|Merged as/.test(body))?.body;
+  const answers = async () => (await host.comments(number)).map(({ body }) => body).join("\n");
   const job = () => until("Gitea has a job", runner.take);
   return {
-    ...{ host, sha, number, runner },
+    ...{ host, sha, number, runner, job },
     /** The next two jobs, in the order of their runs. */
     jobs: async () => [await job(), await job()].sort((one, other) => one.context.run_number - other.context.run_number),
-    land: () => host.say(number, "ann", "/orc merge").then(() => until("the command has an answer", answer)),
+    edit: () => repository.call("PATCH", `/pulls/${number}`, { title: "A better title" }),
+    /** Gives the command. Gitea may show an ended job as pending once more, so a wait can precede the `expected` answer. */
+    async land(expected) {
+      await host.say(number, "ann", "/orc merge");
+      const answer = await until("the command has its answer", async () => {
+        const text = await answers();
+        assert.ok(expected.test(text) || /not merged|Merged as/.test(text), text);
+        return text;
+      });
+      assert.match(answer, expected);
+    },
+    verdict: async () => (await cluster.call("GET", `${pathOf(repository)}/verdicts`)).items.find((each) => each.ref === `refs/pull/${number}/head`),
     check: async () => (await cluster.orc(["repo", "check", repository.name])).output,
   };
 }
@@ -40,7 +55,7 @@ async function offer(t, files, { account, message } = {}) {
 /** Approves the agent's pull request on GitHub, and returns the first state that no missing review explains. */
 async function approve(host, pull) {
   await pull.approve(await pull.head());
-  const isDecided = ({ state }) => /Merged as|reports the state `(?!unknown)|fails/.test(state);
+  const isDecided = ({ state }) => /Merged as|reports the state `(?!unknown)|fails|without a verdict/.test(state);
   return until("the landing decides", () => (isDecided(host.pull(pull.number)) ? host.pull(pull.number).state : host.pullComments(pull.number)[0]?.body));
 }
 
@@ -51,7 +66,7 @@ describe("the results of a landing", { concurrency: 3 }, () => {
       ".gitea/workflows/web/ci.yml": workflow("Web", "pull_request"),
     });
     for (const [place, task] of (await pull.jobs()).entries()) await pull.runner.finish(task, place > 0);
-    assert.match(await pull.land(), /not merged, because it fails `(Api|Web) \/ test/);
+    await pull.land(/not merged, because it fails `(Api|Web) \/ test/);
     assert.match(await pull.check(), /api\/ci.yml gives UPLOAD_TOKEN/);
   });
 
@@ -60,7 +75,24 @@ describe("the results of a landing", { concurrency: 3 }, () => {
       const text = workflow("CI", `{ ${event}: { paths: ["src/**"] } }`);
       const pull = await offer(t, { ".gitea/workflows/a.yml": text, ".gitea/workflows/b.yml": text }, { account });
       for (const [place, task] of (await pull.jobs()).entries()) await pull.runner.finish(task, place > 0);
-      assert.match(await pull.land(), /not merged, because it fails `[ab].yml`/);
+      await pull.land(/not merged, because it fails `a.yml`/);
+    });
+
+    test(`a job whose need has failed does not land if an edit skips it again, with the token of ${account}`, async (t) => {
+      const pull = await offer(t, { ".gitea/workflows/ci.yml": EDITS + NEEDS_TITLE + TITLE }, { account: account.replace("bot", "needer") });
+      await pull.runner.finish(await pull.job(), false);
+      await pull.host.repository.status(pull.sha, "CI / test (pull_request)", "skipped");
+      await pull.edit();
+      for (const result of [true, null]) await pull.runner.finish(await pull.job(), result);
+      await pull.land(/`CI \/ test \(pull_request\)` has ended without a verdict/);
+    });
+
+    test(`a job without needs may be skipped by a red run and by its replacement, with the token of ${account}`, async (t) => {
+      const pull = await offer(t, { ".gitea/workflows/ci.yml": EDITS + TITLE }, { account: account.replace("bot", "skipper") });
+      for (const task of await pull.jobs()) await pull.runner.finish(task, task.context.job === "title" ? false : null);
+      await pull.edit();
+      for (const task of await pull.jobs()) await pull.runner.finish(task, task.context.job === "title" || null);
+      await pull.land(/Merged as/);
     });
   }
 
@@ -68,27 +100,94 @@ describe("the results of a landing", { concurrency: 3 }, () => {
     const text = workflow("CI", "pull_request");
     const pull = await offer(t, { ".gitea/workflows/a.yml": text, ".gitea/workflows/b.yml": text }, { account: "namesake" });
     for (const task of await pull.jobs()) await pull.runner.finish(task, true);
-    assert.match(await pull.land(), /cannot tell whether `a.yml` has passed/);
+    await pull.land(/cannot tell whether `a.yml` has passed/);
     assert.match(await pull.check(), /share a name in a.yml, b.yml/);
+    await until("the verdict names the cause", async () => /several jobs of the same name/.test((await pull.verdict()).reason));
   });
 
   test("a run that skips a red job does not make it green on Gitea", async (t) => {
-    const title = `  title:\n    runs-on: ubuntu-latest\n    steps: [{ run: "true" }]\n`;
-    const pull = await offer(t, { ".gitea/workflows/ci.yml": workflow("CI", "{ pull_request: { types: [opened, edited] } }") + title });
+    const pull = await offer(t, { ".gitea/workflows/ci.yml": EDITS + TITLE });
     for (const task of await pull.jobs()) await pull.runner.finish(task, false);
-    await pull.host.repository.call("PATCH", `/pulls/${pull.number}`, { title: "A better title" });
+    await pull.edit();
     for (const task of await pull.jobs()) await pull.runner.finish(task, task.context.job === "title" || null);
-    assert.match(await pull.land(), /not merged, because it fails `CI \/ test \(pull_request\)`\. /);
+    await pull.land(/not merged, because it fails `CI \/ test \(pull_request\)`\. /);
   });
 
   test("a run that skips a cancelled job does not replace it on Gitea", async (t) => {
-    const title = `  title:\n    runs-on: ubuntu-latest\n    steps: [{ run: "true" }]\n`;
-    const pull = await offer(t, { ".gitea/workflows/ci.yml": workflow("CI", "{ pull_request: { types: [opened, edited] } }") + title });
+    const pull = await offer(t, { ".gitea/workflows/ci.yml": EDITS + TITLE });
     for (const task of await pull.jobs()) await (task.context.job === "title" ? pull.runner.finish(task, true) : pull.runner.cancel(task));
-    await pull.host.repository.call("PATCH", `/pulls/${pull.number}`, { title: "A better title" });
+    await pull.edit();
     for (const task of await pull.jobs()) await pull.runner.finish(task, task.context.job === "title" || null);
-    assert.match(await pull.land(), /`CI \/ test \(pull_request\)` has ended without a verdict/);
+    await pull.land(/`CI \/ test \(pull_request\)` has ended without a verdict/);
   });
+
+  test("a job that fails after a later run has skipped it stops the merge, and shows in the verdict", async (t) => {
+    const pull = await offer(t, { ".gitea/workflows/ci.yml": EDITS + TITLE });
+    const slow = await pull.jobs();
+    await pull.edit();
+    for (const task of await pull.jobs()) await pull.runner.finish(task, task.context.job === "title" || null);
+    for (const task of slow) await pull.runner.finish(task, task.context.job === "title");
+    await pull.land(/not merged, because it fails `CI \/ test \(pull_request\)`\. /);
+    await until("the verdict is red", async () => (await pull.verdict()).status === "failed");
+  });
+
+  test("a late pass of an older run does not hide the failure of a newer one", async (t) => {
+    const pull = await offer(t, { ".gitea/workflows/ci.yml": EDITS }, { account: "late" });
+    const slow = await pull.job();
+    await pull.edit();
+    await pull.runner.finish(await pull.job(), false);
+    await pull.runner.finish(slow, true);
+    await pull.land(/not merged, because it fails `CI \/ test/);
+  });
+
+  test("a required job that passes in two runs at once is not awaited", async (t) => {
+    const merge = { ...JSON.parse(MERGE), steps: [{ action: "repo.land", with: { checks: { require: ["CI / test *"] } } }] };
+    const pull = await offer(t, { ".gitea/workflows/ci.yml": EDITS, ".orc/merge.yaml": JSON.stringify(merge) });
+    await pull.edit();
+    for (const task of await pull.jobs()) await pull.runner.finish(task, true);
+    await pull.land(/Merged as/);
+  });
+
+  test("a red status is found beyond the first page of Gitea's statuses", async (t) => {
+    const { host, sha, land } = await offer(t, {});
+    await host.setStatus(sha, "failure");
+    for (let count = 0; count < 50; count++) await host.repository.call("POST", `/statuses/${sha}`, { context: "noise", state: "success" });
+    assert.equal((await host.repository.call("GET", `/commits/${sha}/statuses?limit=100&page=1`)).length, 50);
+    await land(/not merged, because it fails `other`/);
+  });
+
+  test("a system that links to Actions on another host must test the next round too", async (t) => {
+    const host = await connect(t, cluster, { ".orc/land.yaml": LAND }, "mirror");
+    const pull = await propose(host);
+    const first = await pull.head();
+    await host.repository.call("POST", `/statuses/${first}`, { context: "mirror", state: "failure", target_url: "https://mirror.test/a/b/actions/runs/7" });
+    const second = await pull.head(first);
+    await host.setStatus(second, "success");
+    await pull.approve(second);
+    await pull.shows(/no result of `mirror`|Merged as/);
+    assert.equal(await host.isMerged(pull.number), false);
+  });
+
+  test("an invalid workflow is named as a cause of the wait", async (t) => {
+    const path = ".gitea/workflows/ci.yml";
+    const pull = await offer(t, { [path]: workflow("CI", "pull_request") }, { change: { [path]: "on: [" } });
+    await pull.land(/no result of `ci.yml` yet\. .*file is invalid/);
+  });
+
+  for (const [need, expected] of [["title", /`test` has ended without a verdict/], ["docs", /Merged as/]]) {
+    test(`on GitHub, a failure of title and two skips of a job that needs ${need} give ${expected.source}`, async (t) => {
+      const text = EDITS + NEEDS_TITLE.replace("title", need) + TITLE + TITLE.replace("title", "docs");
+      const { host, github } = await connectGitHub(t, cluster, { ".github/workflows/ci.yml": text });
+      const pull = await propose(host);
+      const head = await pull.head();
+      for (const conclusion of ["failure", "success"]) {
+        const run = github.startRun(head, "ci.yml");
+        for (const [name, result] of Object.entries({ title: conclusion, docs: "success", test: "skipped" })) run.job(name, result);
+        run.end(conclusion);
+      }
+      assert.match(await approve(host, pull), expected);
+    });
+  }
 
   test("a run that skips a red job does not make it green on GitHub", async (t) => {
     const { host, github } = await connectGitHub(t, cluster, CI);
@@ -118,7 +217,7 @@ describe("the results of a landing", { concurrency: 3 }, () => {
     const files = { ".gitea/workflows/ci.yml": workflow("CI", `{ pull_request: { paths-ignore: ["docs/**", "**.md"] } }`) };
     const pull = await offer(t, files, { message: "Break it [skip ci]" });
     await pull.host.setStatus(pull.sha, "success");
-    assert.match(await pull.land(), /no result of `ci.yml` yet/);
+    await pull.land(/no result of `ci.yml` yet/);
   });
 
   test("a title and an answer do not turn off the tests of the default branch", async (t) => {
@@ -165,7 +264,7 @@ describe("the results of a landing", { concurrency: 3 }, () => {
     const blocker = await host.repository.call("POST", "/issues", { title: "First" });
     await host.repository.call("POST", `/issues/${number}/dependencies`, { index: blocker.number, owner, repo });
     await host.setStatus(sha, "success");
-    assert.match(await land(), /waits, because it depends on #2, which is open/);
+    await land(/waits, because it depends on #2, which is open/);
   });
 
   test("a fork that conflicts with the default branch is named as the cause of the wait", async (t) => {

@@ -34,7 +34,8 @@ pub fn tracker_text(text: &str) {
 /// Reads the bytes as a workflow of GitHub Actions or Gitea Actions.
 pub fn host_workflow(bytes: &[u8]) {
     let file = HostFile::read(bytes);
-    let _ = file.shares_job_with(&file);
+    let _ = (file.shares_job_with(&file), file.may_need("Test", &["call".to_owned()]));
+    let _ = file.may_need("test", &["lint".to_owned()]);
     let triggers = file.triggers("topic", "main", Some(&["src/main.rs".to_owned()]));
     assert!(triggers.is_certain || !file.triggers("topic", "main", None).is_certain, "{file:?}");
     assert!(file.may_start_on_push(Some("main")) || !file.is_certain_on_push("main"), "{file:?}");

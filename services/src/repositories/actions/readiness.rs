@@ -16,7 +16,7 @@ use orc_workflow::definition::repository::Git;
 use super::{Action, Failed, approval::Subject, merge::head_moved, unless_lagging};
 use crate::repositories::{
     host_ci::{
-        checks::{Checks, is_among},
+        checks::{Checks, NOT_STARTED, is_among},
         namesakes,
     },
     intake::files::{Source, WorkflowFile},
@@ -74,7 +74,7 @@ impl Action<'_> {
             }
         }
         if let Some(file) = awaited.iter().flatten().next() {
-            return Err(self.untested(*number, &format!("`{file}`")));
+            return Err(self.pending(*number, &format!("it has no result of `{file}` yet. {NOT_STARTED}")));
         }
         // The files have taken several calls, and no host compares verdicts in its merge call.
         Ok(self.check_verdicts(subject, proposal, ignored).await?.has_waiver)

@@ -1,11 +1,20 @@
 //! The checks of a commit as one list: the statuses of all systems, and the runs of the host's own workflows.
 //! See decision 116.
 
+use futures::FutureExt;
 use orc_internal::git_host::{CommitStatus, Diff, HostError, HostKind, PullRequest, SentState, WorkflowRun};
 use orc_workflow::definition::repository::HostTriggers;
 
-use super::{HostCi, Workflow, file_name, formalities::is_formality};
+use super::{
+    HostCi, Workflow, file_name,
+    formalities::is_formality,
+    skips::{Skip, doubtful_skips},
+};
 use crate::repositories::intake::files::off_thread;
+
+/// Gitea reports none of these causes, and only the host knows which files it accepts.
+pub(in crate::repositories) const NOT_STARTED: &str = "The host does not start a workflow whose file is invalid or \
+    removed on this branch, or for a commit or a title with a mark such as [skip ci]";
 
 const PULL_REQUEST: &str = "pull_request";
 const PUSH: &str = "push";
@@ -21,12 +30,14 @@ pub(in crate::repositories) struct Checks {
     pub(in crate::repositories) statuses: Vec<CommitStatus>,
     /// The newest run of each workflow and event. `None` if the host shows none.
     runs: Option<Vec<WorkflowRun>>,
-    /// The suites of all runs, including the replaced ones.
-    suites: Vec<u64>,
+    /// All runs, including the replaced ones.
+    listed: Vec<WorkflowRun>,
     /// Whether an ignored or a replaced check is not green. GitHub still counts it.
     pub(in crate::repositories) has_waiver: bool,
     /// The red runs of pushes that have no job. GitHub reports an invalid file so on each push, whatever its triggers.
     invalid: Vec<WorkflowRun>,
+    /// The skipped jobs whose `needs` decide whether they lack a result.
+    skips: Vec<Skip>,
 }
 
 /// An active workflow of the host, as the target has it.
@@ -53,6 +64,8 @@ impl HostCi<'_> {
         } else if let Some(number) = pull_request.filter(|_| !checks.invalid.is_empty()) {
             checks.blame(hosts.changed_paths(remote, Diff::PullRequest { number, sha }).await?.as_deref());
         }
+        let untested = self.untested(sha, &checks.skips).boxed().await?;
+        checks.statuses.extend(untested);
         Ok(checks)
     }
 
@@ -102,9 +115,15 @@ impl Checks {
         let (mut invalid, newest): (Vec<WorkflowRun>, Vec<WorkflowRun>) =
             listed.iter().filter(|run| counts(run, listed)).cloned().partition(is_invalid);
         invalid.retain(|run| !is_among(ignored, &run.file));
+        let mut skips = doubtful_skips(&all, listed);
+        skips.retain(|skip| !is_ignored(&skip.job));
         let unfiltered = all.clone();
         all.retain(|status| match run_of(status) {
-            Some(run) => newest.contains(run) || outlasts(status, &replacing_jobs(run, &unfiltered, listed)),
+            Some(run) => {
+                newest.contains(run)
+                    || is_only_pass(status, &unfiltered)
+                    || outlasts(status, &replacing_jobs(run, &unfiltered, listed))
+            }
             // Without its workflow, only a job without a verdict is known to be replaced.
             None => {
                 let replaces = |other: &CommitStatus| {
@@ -131,8 +150,8 @@ impl Checks {
         let is_dropped =
             |status: &CommitStatus| status.state != SentState::Green && !statuses.contains(status);
         let has_waiver = waived.iter().chain(&unfiltered).any(is_dropped);
-        let suites = listed.iter().map(|run| run.suite).collect();
-        Checks { statuses, runs: runs.is_some().then_some(newest), suites, has_waiver, invalid }
+        let listed = listed.to_vec();
+        Checks { statuses, runs: runs.is_some().then_some(newest), listed, has_waiver, invalid, skips }
     }
 
     pub(in crate::repositories) fn has(&self, pattern: &str) -> bool {
@@ -146,7 +165,7 @@ impl Checks {
 
     /// The checks of other systems that were not skipped. The jobs of a workflow count through that workflow.
     pub(in crate::repositories) fn foreign_names(&self) -> impl Iterator<Item = &str> {
-        let is_job = |status: &CommitStatus| status.suite.is_some_and(|suite| self.suites.contains(&suite));
+        let is_job = |status: &CommitStatus| self.listed.iter().any(|run| status.suite == Some(run.suite));
         let own = self.statuses.iter().filter(move |status| !status.is_skipped && !is_job(status));
         own.map(|status| status.name.as_str()).filter(|name| !name.starts_with("orc/"))
     }
@@ -163,7 +182,24 @@ impl Checks {
         &'a self,
         run: &'a WorkflowRun,
     ) -> impl Iterator<Item = &'a CommitStatus> {
-        self.red().filter(|status| status.suite == Some(run.suite) && status.name != run.file)
+        self.red().filter(move |status| {
+            (status.suite == Some(run.suite) || self.is_left_to(run, status)) && status.name != run.file
+        })
+    }
+
+    /// A run has not passed while a job that it has skipped keeps the state of an earlier run.
+    pub(in crate::repositories) fn state_of(&self, run: &WorkflowRun) -> SentState {
+        let is_left = |state: &SentState| {
+            self.statuses.iter().any(|job| job.state == *state && self.is_left_to(run, job))
+        };
+        let left = [SentState::Red, SentState::Pending, SentState::Cancelled].into_iter().find(is_left);
+        left.filter(|_| run.state == SentState::Green).unwrap_or(run.state)
+    }
+
+    /// Whether the job is of a run that `run` replaces. An earlier push may have been for another branch.
+    fn is_left_to(&self, run: &WorkflowRun, job: &CommitStatus) -> bool {
+        run.event != PUSH
+            && self.listed.iter().any(|own| job.suite == Some(own.suite) && is_replaced_by(own, run))
     }
 
     /// Whether each red check is about the title, a sign-off or a commit's message.
@@ -261,7 +297,7 @@ impl Checks {
     }
 }
 
-fn status_of(run: &WorkflowRun) -> CommitStatus {
+pub(super) fn status_of(run: &WorkflowRun) -> CommitStatus {
     let (is_skipped, suite, url) = (run.is_skipped, Some(run.suite), run.url.clone());
     CommitStatus { is_skipped, suite, url, ..CommitStatus::new(&run.file, run.state) }
 }
@@ -271,11 +307,11 @@ fn without_event(name: &str) -> &str {
 }
 
 /// Whether no other run replaces this one.
-fn counts(run: &WorkflowRun, all: &[WorkflowRun]) -> bool {
+pub(super) fn counts(run: &WorkflowRun, all: &[WorkflowRun]) -> bool {
     !all.iter().any(|other| is_replaced_by(run, other))
 }
 
-fn is_replaced_by(run: &WorkflowRun, other: &WorkflowRun) -> bool {
+pub(super) fn is_replaced_by(run: &WorkflowRun, other: &WorkflowRun) -> bool {
     if other.file != run.file {
         return false;
     }
@@ -297,6 +333,11 @@ fn replacing_jobs<'a>(
         runs.iter().any(|other| job.suite == Some(other.suite) && is_replaced_by(run, other))
     };
     jobs.iter().filter(is_replacing).collect()
+}
+
+/// Gitea writes no status for a job that passes again while the last status of its name is green.
+fn is_only_pass(job: &CommitStatus, all: &[CommitStatus]) -> bool {
+    job.state == SentState::Green && all.iter().all(|other| other == job || other.name != job.name)
 }
 
 /// Whether a job of a replaced run still counts: it has not passed, and the `later` jobs only skip it or are for another
@@ -332,7 +373,7 @@ fn unreached_jobs(jobs: &[CommitStatus], runs: &[WorkflowRun]) -> Vec<CommitStat
 }
 
 /// The name of a skipped job lacks the values of its matrix, and the jobs of the workflow that it calls.
-fn stands_for(skipped: &str, name: &str) -> bool {
+pub(super) fn stands_for(skipped: &str, name: &str) -> bool {
     let (skipped, name) = (without_event(skipped), without_event(name));
     match skipped.split_once("${{") {
         Some((start, _)) => name.starts_with(start),
@@ -459,6 +500,15 @@ pub(in crate::repositories) mod tests {
             let found: String = open.map(|status| format!("{} {:?}", status.name, status.state)).collect();
             assert_eq!(found, expected, "{event} {state:?} {job:?}");
             assert_eq!(checks.foreign_names().count(), 0, "a later head does not need a job by its name");
+        }
+    }
+
+    #[test]
+    fn a_run_has_not_passed_while_a_job_that_it_skips_is_red() {
+        for (state, expected, count) in [(Red, Red, 1), (Cancelled, Cancelled, 0), (Green, Green, 0)] {
+            let checks = after_skip(PULL_REQUEST, state, &[(1, "test", state)], "");
+            let run = &checks.runs()[0];
+            assert_eq!((checks.state_of(run), checks.failed_jobs(run).count()), (expected, count));
         }
     }
 

@@ -4,6 +4,7 @@ pub(super) mod cause;
 pub(super) mod checks;
 pub(super) mod formalities;
 pub(super) mod namesakes;
+mod skips;
 pub(super) mod verdicts;
 
 use futures::future::try_join_all;

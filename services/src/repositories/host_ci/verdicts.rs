@@ -171,7 +171,7 @@ fn rows_of(checks: &Checks, workflows: &[Workflow], judged: &Judged, default_bra
 }
 
 fn row_of(checks: &Checks, run: &WorkflowRun, path: &str) -> (Verdict, FileVerdictView) {
-    let verdict = match run.state {
+    let verdict = match checks.state_of(run) {
         SentState::Green => Verdict::Passed,
         SentState::Red => Verdict::Failed,
         SentState::Pending => Verdict::Running,

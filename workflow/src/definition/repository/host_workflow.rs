@@ -1,7 +1,7 @@
 //! Reads a workflow of GitHub Actions or Gitea Actions: which commits start it, and which secrets it names. No
 //! expression is evaluated.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use globset::GlobBuilder;
 use serde_json::Value;
@@ -34,6 +34,8 @@ pub struct HostFile {
     /// The names of the jobs, with their expressions.
     jobs: BTreeSet<String>,
     repeats_job_name: bool,
+    /// By the id of the job.
+    needs: BTreeMap<String, Needs>,
     secrets: BTreeSet<String>,
     /// Whether a job has a script, or calls another workflow.
     has_scripts: bool,
@@ -41,6 +43,14 @@ pub struct HostFile {
     names_head: bool,
     /// Whether a job calls another workflow, whose text is unknown.
     has_calls: bool,
+}
+
+#[derive(Debug, Clone)]
+struct Needs {
+    /// The name of the job up to its first expression.
+    name_start: String,
+    /// A job that calls a workflow needs itself, because the jobs of that workflow may need each other.
+    ids: Vec<String>,
 }
 
 /// Where the head of a pull request is.
@@ -79,7 +89,7 @@ impl HostFile {
         file.name = root["name"].as_str().unwrap_or_default().to_owned();
         file.secrets = secrets_below(&root["env"]);
         for (id, job) in root["jobs"].as_object().into_iter().flatten() {
-            file.add_job(job["name"].as_str().unwrap_or(id), &job["strategy"]["matrix"]);
+            file.add_job(id, job);
             file.secrets.extend(secrets_below(job));
             file.secrets.extend((job["secrets"] == "inherit").then(|| ALL_SECRETS.to_owned()));
             let steps = job["steps"].as_array().map_or(&[][..], Vec::as_slice);
@@ -95,9 +105,33 @@ impl HostFile {
         file
     }
 
-    fn add_job(&mut self, name: &str, matrix: &Value) {
+    fn add_job(&mut self, id: &str, job: &Value) {
+        let (name, matrix) = (job["name"].as_str().unwrap_or(id), &job["strategy"]["matrix"]);
         let is_new = self.jobs.insert(name.to_owned());
         self.repeats_job_name |= if matrix.is_null() { !is_new } else { omits_dimension(name, matrix) };
+        let ids = texts(&job["needs"]).into_iter().chain(job["uses"].is_string().then_some(id));
+        let name_start = name.split("${{").next().unwrap_or_default().trim().to_owned();
+        self.needs.insert(id.to_owned(), Needs { name_start, ids: ids.map(str::to_owned).collect() });
+    }
+
+    /// Whether the job of the check `skipped` may need that of a `failed` check, also through other jobs. Without such
+    /// a check, any job may have failed.
+    pub fn may_need(&self, skipped: &str, failed: &[String]) -> bool {
+        let is_known = |check: &str| self.needs.values().any(|job| check.contains(&job.name_start));
+        let is_any = failed.is_empty() || !failed.iter().all(|check| is_known(check));
+        let mut open: Vec<&Needs> =
+            self.needs.values().filter(|job| skipped.contains(&job.name_start)).collect();
+        let mut seen = BTreeSet::new();
+        while let Some(job) = open.pop() {
+            for id in job.ids.iter().filter(|id| seen.insert(*id)) {
+                let Some(needed) = self.needs.get(id) else { return true };
+                if is_any || failed.iter().any(|check| check.contains(&needed.name_start)) {
+                    return true;
+                }
+                open.push(needed);
+            }
+        }
+        !is_known(skipped)
     }
 
     /// Two workflows without a name share it too.
@@ -392,6 +426,24 @@ mod tests {
         ] {
             let text = format!("on: push\njobs: {{a: {{name: '{name}', strategy: {{matrix: {matrix}}}}}}}");
             assert_eq!(HostFile::read(text.as_bytes()).repeats_job_name(), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_job_needs_the_jobs_that_its_own_needs_do() {
+        let text = "on: push\njobs: {lint: {}, docs: {}, build: {needs: lint}, call: {uses: ./b.yml}, \
+                    test: {name: 'Test ${{ matrix.os }}', needs: [build]}}";
+        for (skipped, failed, expected) in [
+            ("CI / Test linux (push)", Some("CI / lint (push)"), true),
+            ("Test ${{ matrix.os }}", Some("docs"), false),
+            ("build", None, true),
+            ("build", Some("other"), true),
+            ("docs", None, false),
+            ("call / b", Some("call / a"), true),
+            ("other", Some("lint"), true),
+        ] {
+            let failed = Vec::from_iter(failed.map(str::to_owned));
+            assert_eq!(HostFile::read(text.as_bytes()).may_need(skipped, &failed), expected, "{skipped}");
         }
     }
 

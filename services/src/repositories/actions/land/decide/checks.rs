@@ -12,7 +12,7 @@ use super::{
 };
 use crate::repositories::{
     host_ci::{
-        checks::{Checks, is_among},
+        checks::{Checks, NOT_STARTED, is_among},
         namesakes,
     },
     is_of_agent,
@@ -169,10 +169,7 @@ impl Missing {
                 "it has no result of `{name}` yet, which an earlier commit had. That system may be slow, or may test \
                  a pull request only once. {waiver}"
             ),
-            Missing::Workflow(name) => format!(
-                "it has no result of `{name}` yet. The host does not start a workflow for a commit whose message has \
-                 a mark such as [skip ci], or that removes its file. {waiver}"
-            ),
+            Missing::Workflow(name) => format!("it has no result of `{name}` yet. {NOT_STARTED}. {waiver}"),
             Missing::Namesake(name) => namesakes::describe(name),
             Missing::Repair(name) => format!(
                 "it has no result of `{name}` yet, which an earlier commit has failed. If the newer commits do not start \

@@ -41,7 +41,10 @@ impl<'a> Decider<'a> {
         }
         let statuses = facts.statuses(head)?;
         if let Some(names) = names_in(statuses, &[SentState::Cancelled]) {
-            return Ok(self.leave(format!("{names} has ended without a verdict: run it again, or give it the approval or action that it asks for")));
+            return Ok(self.leave(format!(
+                "{names} has ended without a verdict: run it again, or give it the approval or action that it asks for. \
+                 If a job that it needs has failed, push a new commit"
+            )));
         }
         if let Some(names) = names_in(statuses, &[SentState::Pending]) {
             return Ok(Act::wait(format!("it has no result of {names} yet")));
