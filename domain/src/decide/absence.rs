@@ -41,7 +41,7 @@ use crate::{
     Absence, AttemptEvent, Component, ComponentId, Event, Failure, FormerProcess, HeldAttempt, Interruption,
     Parent, Reassign, Rejection, RuleChange, Run, RunId, SchedulingEvent, State, StepIx, Task, Timestamp,
     Work, Workspace,
-    decide::{Decided, assign, job, no_verdict, run::live, task},
+    decide::{Decided, assign, claim, job, no_verdict, run::live, task},
     model::component::DISK_LABEL,
     state::indexes::Due,
 };
@@ -314,7 +314,7 @@ pub(super) fn lose_with_reason(state: &State, id: &ComponentId, reason: &str) ->
 }
 
 fn lose(state: &State, task: &Task, cause: Interruption) -> Vec<Event> {
-    lose_saying(state, task, cause, "")
+    lose_saying(state, task, cause, &claim::aside(state, task))
 }
 
 fn lose_saying(state: &State, task: &Task, cause: Interruption, aside: &str) -> Vec<Event> {
@@ -324,8 +324,8 @@ fn lose_saying(state: &State, task: &Task, cause: Interruption, aside: &str) -> 
     }
     let message = match task.is_suspect() && cause == Interruption::WorkerLost {
         true => format!(
-            "the component that ran it went away, like {} before it: the task probably ends its worker, for example \
-             by a crash or by using too much memory",
+            "the component that ran it went away{aside}, like {} before it: the task probably ends its worker, for \
+             example by a crash or by using too much memory",
             task.interruption_count(cause)
         ),
         false => format!("the component that ran it went away{aside}"),

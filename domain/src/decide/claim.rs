@@ -1,6 +1,6 @@
 //! Decisions about [claims](crate::Claim): their creation, their worker, and the reports of their pool.
 
-use alloc::{borrow::Cow, collections::BTreeMap, format, vec, vec::Vec};
+use alloc::{borrow::Cow, collections::BTreeMap, format, string::String, vec, vec::Vec};
 use core::time::Duration;
 
 use super::{Decided, absence, task};
@@ -85,6 +85,9 @@ pub(super) fn report(
                 events.push(ClaimEvent::Reported { claim, report: report.clone() }.into());
             }
             Some(report) => {
+                if state.open_workspace_on(worker).is_some() {
+                    events.push(ClaimEvent::Reported { claim: claim.clone(), report: report.clone() }.into());
+                }
                 events.extend(
                     state.claimed_tasks(worker).flat_map(|task| not_begun(state, worker, task, report)),
                 );
@@ -95,6 +98,17 @@ pub(super) fn report(
         }
     }
     Ok(events)
+}
+
+/// Follows the words that the task's worker went away. It is empty unless a pool has reported something.
+pub(super) fn aside(state: &State, task: &Task) -> String {
+    let row = state.workspace_of(task);
+    let worker = task.assignment.as_ref().map(|own| &own.component).or_else(|| row?.worker.as_ref());
+    let report = match worker.and_then(|id| state.components.get(id)) {
+        Some(worker) => worker.last_report(),
+        None => row.and_then(|row| row.last_report.as_ref()),
+    };
+    report.map(|report| format!(" (the pool's last report: {report})")).unwrap_or_default()
 }
 
 /// Handles a task whose worker has ended before it began that task.

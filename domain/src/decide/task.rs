@@ -9,7 +9,9 @@ use crate::{
         request::{Dependency, NewTask},
     },
     decide::job::seal,
-    decide::{Decided, absence, health, job, journal, legacy, no_verdict, scheduling, step, vars, workspace},
+    decide::{
+        Decided, absence, claim, health, job, journal, legacy, no_verdict, scheduling, step, vars, workspace,
+    },
     event::Event,
     model::{
         attempt::{AttemptEnd, AttemptResult, FailureReport, Interruption, NoVerdict, Unfit},
@@ -387,7 +389,9 @@ pub(super) fn timed_out(state: &State, task: &Task, failure: &Failure) -> Vec<Ev
         task.overdue.is_some() && task.total_deadline().is_some_and(|at| at <= state.meta.now);
     match &*failure.code {
         code if code == TOTAL_TIMEOUT || is_out_of_time => attempt_failed(state, task, failure, None),
-        DRAIN_TIMEOUT => no_verdict::broken_off(state, task, failure, Interruption::WorkerLeft, ""),
+        DRAIN_TIMEOUT => {
+            no_verdict::broken_off(state, task, failure, Interruption::WorkerLeft, &claim::aside(state, task))
+        }
         code => job::repeated(state, task, Err(failure)).unwrap_or_else(|| {
             attempt_failed(state, task, failure, may_retry(state, task, code).then(|| pause(task)))
         }),
@@ -405,8 +409,11 @@ pub(super) fn record_loss(state: &State, task: &Task, why: &Failure, pause: Opti
 
 /// Ends the attempts of a component whose drain deadline has expired.
 pub(super) fn drain_timed_out(state: &State, component: &ComponentId) -> Vec<Event> {
-    let late = Failure::new(DRAIN_TIMEOUT, "the component was drained and its time was up");
-    state.own_attempts(component).flat_map(|task| time_out(state, task, late.clone())).collect()
+    let stop = |task: &Task| {
+        let message = format!("the component was drained and its time was up{}", claim::aside(state, task));
+        time_out(state, task, Failure::new(DRAIN_TIMEOUT, message))
+    };
+    state.own_attempts(component).flat_map(stop).collect()
 }
 
 /// Handles an expired deadline of a task.

@@ -3,7 +3,7 @@
 use alloc::{boxed::Box, format, vec, vec::Vec};
 
 use crate::{
-    decide::{job, task},
+    decide::{claim, job, task},
     event::Event,
     model::{
         component::{Component, DISK_LABEL},
@@ -37,7 +37,7 @@ pub(super) fn give_up_disk(state: &State, disk: &Text) -> Vec<Event> {
         return events;
     }
     let worker = workspace.worker.as_ref().expect("a workspace with a disk has a worker");
-    let mut cause = format!("its worker {worker} went away and did not return");
+    let mut cause = format!("its worker {worker} went away and did not return{}", claim::aside(state, task));
     if let Some(interrupted) = job::interrupt(state, task, &cause) {
         return vec![interrupted];
     }

@@ -98,6 +98,14 @@ pub(super) fn release_tasks(state: &mut State, id: &ComponentId) {
     change(state, id, |claim| claim.tasks.clear());
 }
 
+/// The workspace of a claim that ends keeps the reason for its later steps.
+pub(super) fn keep_last_report(state: &mut State, id: &ComponentId) {
+    let Some(worker) = state.components.get(id) else { return };
+    let Some((row, report)) = state.open_workspace_on(worker).zip(worker.last_report()) else { return };
+    let (key, report) = (row.key.clone(), report.clone());
+    state.change_workspace(&key, |row| row.last_report = Some(report));
+}
+
 /// Fails a task that the claim of its job can never take, for example because an expression gave it a label.
 pub(super) fn refuse_if_unfit(state: &mut State, id: &TaskId) {
     let Some(task) = state.tasks.get(id) else { return };

@@ -27,6 +27,7 @@ pub(super) fn before(state: &mut State, event: &Event) {
     match event {
         Event::ComponentDeregistered(component) => {
             claim::release_tasks(state, component);
+            claim::keep_last_report(state, component);
             end_absence_of_claim(state, component);
         }
         Event::TaskAssigned { task, component, .. } => {

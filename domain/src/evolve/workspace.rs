@@ -275,6 +275,7 @@ pub(super) fn bound(state: &mut State, key: &WorkspaceKey, disk: &Text, worker: 
     let is_on_claim = state.components.get(worker).is_some_and(|worker| worker.claim.is_some());
     state.change_workspace(key, |row| {
         (row.disk, row.worker, row.is_on_claim) = (Some(disk.clone()), Some(worker.clone()), is_on_claim);
+        row.last_report = None;
         // A job without a seal takes the path that its new worker offers.
         if let Some((own, new)) = row.job.as_mut().and_then(|job| job.seals.as_mut()).zip(seals.as_ref())
             && own.link_count == 0

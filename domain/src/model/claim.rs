@@ -125,4 +125,9 @@ impl Component {
     pub fn holder(&self) -> Option<&Text> {
         self.claim.as_ref().map(|claim| &claim.holder).or_else(|| self.owner())
     }
+
+    /// What the pool has last said about this worker, for example that its pod is being evicted.
+    pub(crate) fn last_report(&self) -> Option<&Text> {
+        Some(&self.claim.as_ref()?.report.as_ref()?.message).filter(|message| !message.is_empty())
+    }
 }

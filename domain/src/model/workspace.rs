@@ -54,6 +54,8 @@ pub struct Workspace {
     pub declared_name: Option<Text>,
     /// Whether `worker` is that of a claim, whose disk ends with it.
     pub is_on_claim: bool,
+    /// The last report about that claim, once it has ended. It explains the loss of the folder.
+    pub last_report: Option<Text>,
 }
 
 layout! {
@@ -63,6 +65,7 @@ layout! {
     5 since V6: job;
     6 since V6: declared_name;
     7 since V7: is_on_claim;
+    8 since V7: last_report;
 }
 
 impl Workspace {
@@ -92,6 +95,7 @@ impl Workspace {
             job: None,
             declared_name: None,
             is_on_claim: false,
+            last_report: None,
         }
     }
 

@@ -52,6 +52,12 @@ impl State {
             .collect()
     }
 
+    /// The workspace on the disk of a claim, unless its run has ended.
+    pub(crate) fn open_workspace_on(&self, worker: &Component) -> Option<&Workspace> {
+        let row: &Workspace = self.workspaces.get(worker.claim.as_ref()?.workspace.as_ref()?)?;
+        (row.worker.as_ref() == Some(&worker.id) && row.expires_at.is_none()).then_some(row)
+    }
+
     /// Whether all tasks of an unused claim have ended, for example after a cancel.
     pub fn is_claim_needless(&self, worker: &Component) -> bool {
         worker.claim.as_ref().is_some_and(|claim| claim.is_unused())

@@ -286,6 +286,40 @@ fn a_job_without_effects_does_not_wait_for_a_pod_that_has_vanished() {
 }
 
 #[test]
+fn a_lost_workspace_names_the_end_of_its_pod() {
+    for is_drained in [false, true] {
+        let mut cluster = with_pool(1);
+        cluster.start_run(1, vec![shared(&[]), shared(&[0])]);
+        let claim = cluster.start_worker(step_task(1, 0));
+        cluster.complete(step_task(1, 0), "1");
+        if is_drained {
+            cluster.ok(Command::DrainComponent { component: claim.clone(), within: Some(SECOND) });
+            cluster.pass(SECOND);
+        }
+        cluster.end_worker(&claim);
+        cluster.pass(10 * SECOND);
+        let error = cluster.run(1).error.as_ref().unwrap();
+        assert!(&*error.code == "WORKSPACE_LOST" && error.message.contains("evicted"), "{error:?}");
+    }
+}
+
+#[test]
+fn a_step_that_outlasts_the_drain_of_its_pod_names_the_cause() {
+    for has_effects in [false, true] {
+        let (mut cluster, mut only) = (with_pool(1), shared(&[]));
+        (only.options.has_effects, only.retry.limit, only.retry.lost_max) = (has_effects, 1, 0);
+        cluster.start_run(1, vec![only]);
+        let claim = cluster.start_worker(step_task(1, 0));
+        cluster.ok(reporting(&claim, ClaimState::Live, "it is preempted"));
+        cluster.ok(Command::DrainComponent { component: claim.clone(), within: Some(SECOND) });
+        cluster.pass(SECOND);
+        cluster.end_worker(&claim);
+        let error = cluster.run(1).error.as_ref().unwrap();
+        assert!(error.message.contains("it is preempted"), "{error:?}");
+    }
+}
+
+#[test]
 fn a_worker_that_a_pause_has_left_idle_is_no_failed_start() {
     let mut cluster = with_pool(1);
     cluster.start_run(1, vec![shared(&[])]);

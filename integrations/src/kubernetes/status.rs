@@ -46,17 +46,24 @@ const OUTPUT_BYTES_MAX: usize = 800;
 pub(super) struct History {
     last: Option<ClaimReport>,
     stop_cause: Option<String>,
+    started_since: Option<Instant>,
     worker_runs_since: Option<Instant>,
     deleted_since: Option<Instant>,
 }
 
 impl History {
     pub(super) fn report(&mut self, pod: &Value, has_worker: bool, now: Instant) -> ClaimReport {
-        self.stop_cause = stop_cause(pod).or(self.stop_cause.take());
+        let cause = stop_cause(pod).or(self.passed_deadline(pod, now));
+        self.stop_cause = cause.clone().or(self.stop_cause.take());
         let is_abandoned = is_deleted(pod) && (!has_worker || self.is_overdue(pod, now));
         let report = match self.end(pod, is_abandoned) {
             Some(end) => end,
-            None if has_worker => self.live(pod, String::new()),
+            // The worker gives its attempts up before the pod ends, and their errors quote this message.
+            None if has_worker => {
+                let cause = cause.or_else(|| is_deleted(pod).then(|| "it was deleted".to_owned()));
+                let message = cause.map(|cause| format!("{} is stopping: {cause}", subject(pod)));
+                self.live(pod, message.unwrap_or_default())
+            }
             None => self.before_connection(pod, now),
         };
         self.last.insert(report).clone()
@@ -67,6 +74,15 @@ impl History {
             let cause = self.stop_cause.as_ref().map(|cause| format!(": {cause}")).unwrap_or_default();
             ClaimReport::new(ClaimState::Vanished, format!("its pod was deleted{cause}"))
         })
+    }
+
+    /// The kubelet names this cause only when all containers have ended.
+    fn passed_deadline(&mut self, pod: &Value, now: Instant) -> Option<String> {
+        pod["status"]["startTime"].as_str()?;
+        let age = now - *self.started_since.get_or_insert(now);
+        let seconds =
+            pod["spec"]["activeDeadlineSeconds"].as_u64().filter(|limit| age.as_secs() >= *limit)?;
+        Some(format!("it has run for its `activeDeadlineSeconds` of {seconds}"))
     }
 
     /// Uses only the bridge's clock, which may differ from that of the API server.

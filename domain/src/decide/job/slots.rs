@@ -4,6 +4,7 @@ use super::{interrupt, seal, worker_fault};
 use crate::{
     Component, ComponentId, Event, Failure, JobEvent, Resource, RuleChange, Run, Share, State, Step,
     StepStatus, Task, Text, WakeUp,
+    decide::claim,
     model::{
         component::DISK_LABEL,
         job::{EXIT_LABEL, ONE_JOB},
@@ -53,7 +54,7 @@ pub(crate) fn relocate(state: &State) -> Option<Event> {
             || (!(state.is_agent(task) && task.lost > 0)
                 && state.workspace_of(task).is_some_and(|row| state.can_rebuild(row)))
     })?;
-    let cause = worker_fault(task, "went away");
+    let cause = worker_fault(task, "went away") + claim::aside(state, task).as_str();
     match seal::ended(task, Some(&Failure::of_lost_files(cause.as_str()))) {
         Some(mut ended) => ended.pop(),
         None => interrupt(state, task, &cause),

@@ -105,6 +105,27 @@ fn the_end_of_a_pod_says_why() {
 }
 
 #[test]
+fn a_stopping_pod_says_why_while_its_worker_drains() {
+    let started = with(pod(&[running("worker")]), "status", &json!({ "startTime": "2027-01-08T00:00:00Z" }));
+    let limited = with(started.clone(), "spec", &json!({ "activeDeadlineSeconds": 60 }));
+    let target =
+        json!({ "type": "DisruptionTarget", "status": "True", "reason": "Preempted", "message": "Room" });
+    let preempted = deleted(with(started.clone(), "status", &json!({ "conditions": [target] })));
+    for (pod, seconds, expected) in [
+        (limited.clone(), 59, None),
+        (limited, 60, Some("it has run for its `activeDeadlineSeconds` of 60")),
+        (preempted, 0, Some("Room (Preempted)")),
+        (deleted(started), 0, Some("it was deleted")),
+    ] {
+        let (mut history, begun) = (History::default(), Instant::now());
+        history.report(&pod, true, begun);
+        let message = expected.map(|cause| format!("its pod job-1 on m is stopping: {cause}"));
+        let report = history.report(&pod, true, begun + Duration::from_secs(seconds));
+        assert_eq!(report, ClaimReport::new(ClaimState::Live, message.unwrap_or_default()));
+    }
+}
+
+#[test]
 fn a_pod_whose_worker_has_not_connected_says_why() {
     let unplaced = json!([{ "type": "PodScheduled", "status": "False", "message": "Insufficient memory" }]);
     let new = with(pod(&[]), "spec", &json!({ "nodeName": null }));

@@ -85,6 +85,7 @@ fn workspace() -> Workspace {
         used_within: vec![(0, 2)],
         declared_name: None,
         is_on_claim: false,
+        last_report: None,
         checkpoint: None,
         job: None,
     }
