@@ -35,7 +35,8 @@ pub const SHARED: [Mount; 4] = [WORKSPACE, HOME, TEMP, ATTEMPTS];
 pub const PROGRAMS: Mount = Mount { source: "bin", target: "/run/orc/bin" };
 /// Each container mounts only the subfolder of its own name, read-only. The [`SOCKET`] is in there.
 pub const SOCKETS: Mount = Mount { source: "sockets", target: "/run/orc/socket" };
-/// Each service's container mounts only the subfolder of its own name, and leaves its marks there.
+/// Each service's container mounts only the subfolder of its own name, and leaves its marks there. A gate, which
+/// runs only the launcher, mounts the whole folder read-only.
 pub const MARKS: Mount = Mount { source: "marks", target: "/run/orc/marks" };
 
 pub const LAUNCHER: &str = "launcher";
@@ -67,7 +68,7 @@ pub struct Plan {
     pub omitted_services: BTreeMap<String, String>,
     /// The operator's variables for scripts.
     pub env: Vec<(String, String)>,
-    /// The variables that Kubernetes fills in for the pool's template, such as the pod's name. They describe no image.
+    /// The variables that Kubernetes or a webhook fills in, such as the pod's name. They describe no image.
     pub filled_variables: Vec<String>,
 }
 

@@ -16,14 +16,17 @@
 // container. It outlives SIGTERM, because the kubelet sends that to all containers at once, while the worker drains.
 //
 // `mark FOLDER [SOCKET SECONDS PORT [CHECK...]]` is the hook after each start of a service's container, and records that
-// start. With SOCKET, it holds up the next containers until CHECK succeeds, or else until PORT is open. The kubelet
-// neither reports nor stops the pod meanwhile, so this wait also ends when the worker has closed its socket.
+// start. With SOCKET, it leaves a process that locks FOLDER until CHECK succeeds, or else until PORT is open.
+//
+// `hold FOLDER...` is the hook of a gate, and holds up the next containers until each FOLDER is unlocked. The kubelet
+// neither probes, reports nor stops the pod meanwhile, so a lock also ends when the worker has closed its socket.
 //
 // `wait SOCKET` is the hook before the stop of a service. It delays that stop until the worker has closed its socket.
 
 #include "../process/launch.h"
 
 #include <netinet/in.h>
+#include <sys/file.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -253,6 +256,14 @@ static bool is_worker_gone(void) {
     return sources[3].fd == -ECONNREFUSED || CALL(ppoll, sources + 3, 1, &now, 0) > 0;
 }
 
+// Returns only in a new process. The container runtime waits until the streams of a hook are closed.
+static void detach(void) {
+    if (CALL(clone, SIGCHLD, 0, 0, 0)) CALL(exit, 0, 0, 0, 0);
+    CALL(setsid, 0, 0, 0, 0);
+    long nothing = CALL(openat, AT_FDCWD, "/dev/null", O_RDWR | O_CLOEXEC, 0);
+    for (long stream = STDIN_FILENO; stream <= STDERR_FILENO; stream++) CALL(dup3, nothing, stream, 0, 0);
+}
+
 // It always succeeds, because the kubelet would kill the service otherwise.
 static void mark(char **argv, char **env) {
     long folder = CALL(openat, AT_FDCWD, argv[0], O_RDONLY | O_CLOEXEC, 0);
@@ -265,6 +276,8 @@ static void mark(char **argv, char **env) {
     }
     append(folder, "starts", "\n");
     if (!argv[1]) return;
+    CALL(flock, folder, LOCK_SH, 0, 0);
+    detach();
     fork_program();
     if (!program) {
         while (!is_ready(number_in(argv[3]), argv + 4, env)) pause_for(200);
@@ -279,12 +292,21 @@ static void mark(char **argv, char **env) {
     kill_descendants();
 }
 
+static void hold(char **folders) {
+    for (; *folders; folders++) {
+        long folder = CALL(openat, AT_FDCWD, *folders, O_RDONLY | O_CLOEXEC, 0);
+        CALL(flock, folder, LOCK_EX, 0, 0);
+        CALL(close, folder, 0, 0, 0);
+    }
+}
+
 int main(int argc, char **argv) {
     if (argc < 3) return CALL(exit, 2, 0, 0, 0);
     CALL(rt_sigprocmask, SIG_BLOCK, &ALL_SIGNALS, 0, sizeof ALL_SIGNALS);
     sources[2].fd = checked(CALL(signalfd4, -1, &ALL_SIGNALS, sizeof ALL_SIGNALS, SFD_CLOEXEC | SFD_NONBLOCK));
     char mode = argv[1][0];
     if (mode == 'm') mark(argv + 2, argv + argc + 1);
+    else if (mode == 'h') hold(argv + 2);
     else set_worker_address(argv[2]);
     if (mode == 's') serve(argv + 1, argv + argc + 1);
     char unsent;

@@ -85,7 +85,7 @@ pub async fn run(
     let worker = Worker::new(client.clone()).id(&args.name).kind("pool").slots(args.limit);
     let worker = worker.labels(abilities).labels(settings.labels.clone()).labels(own).task_fn("run", refuse);
     let mut stop = pin!(stop);
-    let (mut pool, registration) = (Pool::new(&client, &args.name, &api, &settings), worker.registration());
+    let (mut pool, registration) = (Pool::new(&client, &args.name, &api, settings), worker.registration());
     // Older rules would send the tasks themselves, so the pool has no session until the cluster knows claims.
     tokio::select! {
         registered = pool.register(&registration) => registered?,
@@ -122,6 +122,7 @@ fn settings(args: &Args, client: &Client) -> Result<PodSettings, Error> {
         authority: client.ca_pem(),
         labels: args.label.iter().cloned().chain(forks).collect(),
         env: env.map_err(|why| Error::Usage(format!("--env: {why}")))?,
+        ..PodSettings::default()
     };
     pod::check(&settings).map_err(Error::Usage)?;
     Ok(settings)

@@ -17,7 +17,7 @@ use orc_internal::pod::{self as layout, Mount, Plan, PlannedService};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use self::template::{Template, merge};
+use self::template::{STEP_CONTAINER, Template, merge};
 
 pub(super) const WORKER_CONTAINER: &str = "worker";
 pub(super) const SCRIPT_PREFIX: &str = "script-";
@@ -40,6 +40,7 @@ const SHARED_MEMORY_BYTES: u64 = 2 << 30;
 const SLOTS: u32 = 16;
 /// Linux limits a variable to 128 KiB.
 const PLAN_BYTES_MAX: usize = 120 * 1024;
+const INJECTED_VARIABLES_MAX: usize = 256;
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// What package managers and `chown` need. The Pod Security level `baseline` allows these.
 const ROOT_CAPABILITIES: [&str; 6] = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "KILL", "SETGID", "SETUID"];
@@ -60,6 +61,8 @@ pub(super) struct PodSettings {
     pub(super) labels: Vec<(String, String)>,
     /// The variables for scripts.
     pub(super) env: Vec<(String, String)>,
+    /// See [`Self::note_injected_variables`].
+    pub(super) injected_variables: BTreeSet<String>,
 }
 
 impl PodSettings {
@@ -67,6 +70,31 @@ impl PodSettings {
     pub(super) fn revision(&self) -> String {
         hex::encode(Sha256::digest(json!([self.image, self.template]).to_string()))
     }
+
+    /// Learns from a listed pod which variables an admission webhook gives to scripts. The plan of a pod is fixed before
+    /// its admission, so only later pods can keep them out of the keys of their caches.
+    pub(super) fn note_injected_variables(&mut self, pod: &Value) {
+        // A pod with an earlier template also has the variables of that one.
+        if pod["metadata"]["annotations"][REVISION_ANNOTATION] != self.revision() {
+            return;
+        }
+        let of_template = variable_names(&self.template, STEP_CONTAINER);
+        let injected =
+            variable_names(pod, SCRIPT_PREFIX).into_iter().filter(|name| !of_template.contains(name));
+        for name in injected {
+            if self.injected_variables.len() < INJECTED_VARIABLES_MAX {
+                self.injected_variables.insert(name.to_owned());
+            }
+        }
+    }
+}
+
+/// The variables of the containers whose name begins with `prefix`.
+fn variable_names<'a>(pod: &'a Value, prefix: &str) -> Vec<&'a str> {
+    let containers = pod["spec"]["containers"].as_array().into_iter().flatten();
+    let chosen = containers.filter(|one| one["name"].as_str().is_some_and(|name| name.starts_with(prefix)));
+    let variables = chosen.flat_map(|one| one["env"].as_array().into_iter().flatten());
+    variables.filter_map(|variable| variable["name"].as_str()).collect()
 }
 
 /// The pod reads the Secret that has the claim's id as its name.
@@ -92,12 +120,16 @@ pub(super) fn build(claim: &str, job: &ClaimedJob, settings: &PodSettings) -> Re
     let plan = plan(claim, job, settings, &template)?;
     let mut builder = Builder { claim, job, settings, template: &template, secret: BTreeMap::new() };
     let (init, worker) = builder.worker(&plan)?;
-    // The kubelet starts containers in this order, and a service that others need holds up those after it.
+    // The kubelet starts containers in this order.
     let mut containers = vec![worker];
     for (name, container) in &plan.containers {
         containers.push(builder.script(name, container)?);
     }
+    let mut awaited = BTreeSet::new();
     for name in start_order(&job.services)? {
+        let needs = job.services[name].needs.iter().filter_map(|need| plan.services.get(need));
+        let needs = needs.map(|need| need.container.as_str()).filter(|need| awaited.insert(*need));
+        containers.extend(builder.gate(&Vec::from_iter(needs))?);
         containers.push(builder.service(name, &plan.services[name])?);
     }
     for (name, setting) in plan.pullers() {
@@ -156,7 +188,11 @@ fn plan(claim: &str, job: &ClaimedJob, settings: &PodSettings, template: &Templa
         services,
         omitted_services: job.omitted_services.clone(),
         env: settings.env.clone(),
-        filled_variables: template.filled_variables(),
+        filled_variables: template
+            .filled_variables()
+            .into_iter()
+            .chain(settings.injected_variables.clone())
+            .collect(),
     };
     let count = plan.containers.len() + plan.services.len() + plan.pullers().count();
     if count > CONTAINERS_MAX {
@@ -170,13 +206,13 @@ fn plan(claim: &str, job: &ClaimedJob, settings: &PodSettings, template: &Templa
 
 /// Puts each service after those that it needs. The pod may lack a needed one, for which its steps then fail.
 ///
-/// A needed service holds up all later ones, so it comes as late as it can. It may itself wait for another one.
+/// A service may wait for another one without saying so, so the order is that of a worker with Docker.
 fn start_order(services: &BTreeMap<String, Service>) -> Result<Vec<&String>, String> {
     let (mut ordered, mut waiting) = (Vec::new(), Vec::from_iter(services.keys()));
     while !waiting.is_empty() {
         let is_free = |name: &String| !services[name].needs.iter().any(|need| waiting.contains(&need));
         let free = (0..waiting.len()).filter(|at| is_free(waiting[*at]));
-        let next = free.min_by_key(|at| is_needed(services, waiting[*at]));
+        let next = free.min_by_key(|at| services[waiting[*at]].needs.len());
         ordered.push(waiting.remove(next.ok_or("the `needs` of the services have a cycle")?));
     }
     Ok(ordered)
@@ -324,6 +360,24 @@ impl Builder<'_> {
         merge(&mut container, &own);
         merge(&mut container, &program(service).map_err(of_service)?);
         Ok(container)
+    }
+
+    /// An idle container whose hook holds up all later ones until the services in the containers `needs` are ready.
+    fn gate(&self, needs: &[&str]) -> Result<Option<Value>, String> {
+        let Some(first) = needs.first() else { return Ok(None) };
+        // The machine has the worker's image, and the socket of a service ends this container with the worker.
+        let mut setting = Container::default();
+        self.template.worker["image"].as_str().unwrap_or(&self.settings.image).clone_into(&mut setting.image);
+        let mut container = self.launcher_container(first, &setting)?;
+        let mut hook = vec![launcher(), "hold".to_owned()];
+        hook.extend(needs.iter().map(|need| format!("{}/{need}", layout::MARKS.target)));
+        let own = json!({
+            "name": format!("gate-{first}"),
+            "volumeMounts": [mount(layout::MARKS, None, true)],
+            "lifecycle": { "postStart": { "exec": { "command": hook } } },
+        });
+        merge(&mut container, &own);
+        Ok(Some(container))
     }
 
     /// What the containers of scripts and services have in common.

@@ -55,7 +55,7 @@ pub(super) struct Pool<'a> {
     client: &'a Client,
     name: &'a str,
     api: &'a Api,
-    settings: &'a PodSettings,
+    settings: PodSettings,
     /// The cluster's last answer.
     claims: Vec<Claim>,
     /// The claims that have had a pod.
@@ -74,7 +74,7 @@ struct Start {
 }
 
 impl<'a> Pool<'a> {
-    pub(super) fn new(client: &'a Client, name: &'a str, api: &'a Api, settings: &'a PodSettings) -> Self {
+    pub(super) fn new(client: &'a Client, name: &'a str, api: &'a Api, settings: PodSettings) -> Self {
         let (claims, started, unstarted) = Default::default();
         Pool { client, name, api, settings, claims, started, unstarted, may_have_leftovers: true }
     }
@@ -121,6 +121,7 @@ impl<'a> Pool<'a> {
         for claim in &self.claims {
             let report = match pods.as_ref().ok().and_then(|pods| pods.get(&claim.id)) {
                 Some(pod) => {
+                    self.settings.note_injected_variables(pod);
                     let history = self.started.entry(claim.id.clone()).or_default();
                     let mut report = history.report(pod, claim.has_worker, Instant::now());
                     end_if_outdated(&mut report, pod, claim.has_worker, &revision);
@@ -215,7 +216,7 @@ impl<'a> Pool<'a> {
     async fn create(&self, start: &mut Start) -> Result<(), Failure> {
         let claim = start.claim.as_str();
         let pod::Parts { mut pod, secret } =
-            pod::build(claim, &start.job, self.settings).map_err(Failure::Refused)?;
+            pod::build(claim, &start.job, &self.settings).map_err(Failure::Refused)?;
         if start.secret_uid.is_none() {
             let secret = json!({ "immutable": true, "stringData": secret });
             let stored = match self.api.create(Kind::Secret, claim, secret).await {

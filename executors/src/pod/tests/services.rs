@@ -188,33 +188,38 @@ fn a_changed_secret_does_not_make_another_service() {
     }
 }
 
+/// Runs the hook of a needed service, and then that of a gate. The container must outlast the first of them.
+fn with_gate<'a>(seconds: &'a str, port: &'a str, check: &'a [String]) -> Vec<&'a str> {
+    let script = "$0 \"$@\" && touch $2/returned && $0 hold $2";
+    let hook = ["sh", "-c", script, LAUNCHER, "mark", layout::MARKS.target, SOCKET, seconds, port];
+    hook.into_iter().chain(check.iter().map(String::as_str)).collect()
+}
+
 #[tokio::test]
-async fn the_hook_of_a_needed_service_waits_until_it_is_ready_or_its_time_is_over() {
+async fn a_needed_service_holds_up_only_its_gate_until_it_is_ready_or_its_time_is_over() {
     if !can_start_containers() {
         return;
     }
     let (kubelet, listener) =
         (Kubelet::new(json!({ "image": "db" })).await, TcpListener::bind("127.0.0.1:0").await);
     let (check, listener) = (layout::ready_command(layout::MARKS.target), listener.unwrap());
-    let hook = |seconds, port| vec![LAUNCHER, "mark", layout::MARKS.target, SOCKET, seconds, port];
-    let with_check = |seconds| [hook(seconds, "0"), check.iter().map(String::as_str).collect()].concat();
-    let second_time = "cd /run/orc/marks; [ -e tried ] || { touch tried; false; }";
-    assert!(kubelet.in_service(&with_check("600"), second_time).await);
+    let later = "cd /run/orc/marks; [ -e returned ]; [ -e tried ] || { touch tried; false; }";
+    assert!(kubelet.in_service(&with_gate("600", "0", &check), later).await);
     assert_eq!(std::fs::read(kubelet.path(layout::MARKS, "service-1/code")).unwrap(), b"0\n");
-    assert!(kubelet.in_service(&with_check("1"), "sleep 600").await);
+    assert!(kubelet.in_service(&with_gate("1", "0", &check), "sleep 600").await);
     let port = listener.local_addr().unwrap().port().to_string();
-    assert!(kubelet.in_service(&hook("600", &port), "").await);
+    assert!(kubelet.in_service(&with_gate("600", &port, &[]), "").await);
     within(listener.accept()).await.unwrap();
 }
 
 #[tokio::test]
-async fn the_hook_of_a_needed_service_does_not_keep_the_pod_of_a_cancelled_job() {
+async fn a_gate_does_not_keep_the_pod_of_a_cancelled_job() {
     if !can_start_containers() {
         return;
     }
     let kubelet = Kubelet::new(json!({ "image": "db" })).await;
-    let argv = [LAUNCHER, "mark", layout::MARKS.target, SOCKET, "600", "0", "sleep", "600"];
-    let mut hook = kubelet.begin_in_service(&argv, "");
+    let check = ["sleep", "600"].map(str::to_owned);
+    let mut hook = kubelet.begin_in_service(&with_gate("600", "0", &check), "");
     let (connection, _) = within(kubelet.pod.0._of_services[0].accept()).await.unwrap();
     assert!(hook.try_wait().unwrap().is_none());
     drop(connection);

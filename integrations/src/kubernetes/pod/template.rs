@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{JOB_VOLUME, SHARED_MEMORY_PATH, SHARED_MEMORY_VOLUME, WORKER_CONTAINER};
 
 /// The template's container of this name is merged into the container of each script and service.
-const STEP_CONTAINER: &str = "step";
+pub(super) const STEP_CONTAINER: &str = "step";
 const GRACE_SECONDS: u64 = 30;
 const GRACE_SECONDS_MAX: u64 = 7 * 86_400;
 /// The settings that a template must not switch on, each with the reason.

@@ -111,15 +111,15 @@ fn a_service_keeps_its_text_and_the_entry_point_of_its_image() {
 }
 
 #[test]
-fn a_needed_service_starts_first_and_holds_up_the_others_for_a_limited_time() {
+fn a_needed_service_starts_first_and_is_awaited_for_a_limited_time() {
     let services = json!({
         "App": { "image": "app", "needs": ["z_db", "omitted"] },
         "z_db": { "image": "db", "port": 5432, "readyTimeout": 9000 },
     });
     let template = json!({ "spec": { "terminationGracePeriodSeconds": 120 } });
     let spec = spec(json!({ "services": services, "hasPlainScript": true }), template);
-    assert_eq!(each(&spec["containers"], "image"), ["orc:1", "debian:13", "db", "app"]);
-    let [db, app] = [2, 3].map(|index| &spec["containers"][index]["lifecycle"]);
+    assert_eq!(each(&spec["containers"], "image"), ["orc:1", "debian:13", "db", "orc:1", "app"]);
+    let [db, app] = [2, 4].map(|index| &spec["containers"][index]["lifecycle"]);
     assert_eq!(
         db["postStart"]["exec"]["command"],
         json!([launcher(), "mark", "/run/orc/marks", socket(), "9", "5432"])
@@ -131,12 +131,23 @@ fn a_needed_service_starts_first_and_holds_up_the_others_for_a_limited_time() {
 }
 
 #[test]
-fn a_needed_service_does_not_hold_up_one_that_can_start_before_it() {
+fn needed_services_that_wait_for_each_other_start_together() {
     let services = json!({
-        "app": { "image": "app" }, "db": { "image": "db" }, "e2e": { "image": "e2e", "needs": ["app"] },
+        "a": { "image": "a", "needs": ["b", "c"] }, "b": { "image": "b" }, "c": { "image": "c" },
+        "d": { "image": "d", "needs": ["b", "c", "e"] }, "e": { "image": "e" }, "f": { "image": "f" },
+        "g": { "image": "g", "needs": ["a", "b", "c", "e"] }, "h": { "image": "h", "needs": ["a", "b", "c", "e"] },
     });
     let spec = spec(json!({ "services": services }), Value::Null);
-    assert_eq!(each(&spec["containers"], "image"), ["orc:1", "db", "app", "e2e"]);
+    let order = spec["containers"].as_array().unwrap()[1..].iter().map(|container| {
+        let hook = container["lifecycle"]["postStart"]["exec"]["command"].as_array().unwrap();
+        match hook[1] == "hold" {
+            true => {
+                Vec::from_iter(hook[2..].iter().map(text)).join("+").replace("/run/orc/marks/service-", "")
+            }
+            false => text(&container["image"]),
+        }
+    });
+    assert_eq!(Vec::from_iter(order).join(" "), "b c e f 2+3 a 5 d 1 g h");
 }
 
 #[test]
@@ -235,6 +246,20 @@ fn a_variable_that_differs_in_each_pod_is_kept_out_of_the_key_of_caches() {
         built(json!({}), json!({ "spec": { "containers": [{ "name": "step", "env": env }] } })).unwrap();
     let plan: Plan = serde_json::from_str(&parts.secret["plan"]).unwrap();
     assert_eq!(plan.filled_variables, ["IP", "URL"]);
+}
+
+#[test]
+fn a_variable_of_a_webhook_is_kept_out_of_the_key_of_later_caches() {
+    let step = json!({ "name": "step", "env": [{ "name": "MODE", "value": "ci" }] });
+    let mut settings = settings(json!({ "spec": { "containers": [step] } }));
+    let job: ClaimedJob =
+        serde_json::from_value(json!({ "taskId": "task_1", "hasPlainScript": true })).unwrap();
+    let mut pod = build("claim-1", &job, &settings).unwrap().pod;
+    merge(&mut pod["spec"]["containers"][1], &json!({ "env": [{ "name": "TRACE_ID", "value": "4711" }] }));
+    settings.note_injected_variables(&pod);
+    let plan: Plan =
+        serde_json::from_str(&build("claim-2", &job, &settings).unwrap().secret["plan"]).unwrap();
+    assert_eq!(plan.filled_variables, ["TRACE_ID"]);
 }
 
 #[test]
