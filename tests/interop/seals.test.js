@@ -195,6 +195,18 @@ describe("a sealed job", { concurrency: 3 }, () => {
     await team.assertEnds(await moved(team, steps, { flags: ["--job-homes"] }), "completed");
   });
 
+  test("keeps the hard links from its folder to a cached store in its home", async (t) => {
+    const team = await startTeam(t);
+    const install = "mkdir ~/store modules; echo 1 >~/store/a; ln ~/store/a modules/a; ln ~/store/a $TMPDIR/a; sleep 0.1";
+    const steps = [
+      { cache: { key: "store", paths: ["~/store"] }, run: install },
+      ASK,
+      { run: "echo 2 >modules/a; grep 2 ~/store/a; grep 2 $TMPDIR/a" },
+    ];
+
+    await team.assertEnds(await moved(team, steps, { flags: ["--job-homes"] }), "completed");
+  });
+
   test("counts a file with hard links once toward its size", async (t) => {
     const team = await startTeam(t);
     team.worker("one", { flags: ["--checkpoint-mib=1"] });
@@ -213,6 +225,16 @@ describe("a sealed job", { concurrency: 3 }, () => {
       ASK,
       { run: report },
     ];
+
+    await team.assertEnds(await moved(team, steps), "completed");
+    assert.equal(...team.lines("times"));
+  });
+
+  test("keeps the times of the folders in a cache that it has saved", async (t) => {
+    const team = await startTeam(t);
+    const report = "echo $(find deps -printf '%p %m %T@\\n' | sort) >>$OUTSIDE/times";
+    const install = `mkdir -p deps/lib; echo 1 >deps/lib/x; ln -s x deps/lib/y; chmod 700 deps/lib; ${report}; sleep 0.1`;
+    const steps = [{ cache: { key: "deps", paths: ["deps"] }, run: install }, ASK, { run: report }];
 
     await team.assertEnds(await moved(team, steps), "completed");
     assert.equal(...team.lines("times"));

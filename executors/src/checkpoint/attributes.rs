@@ -24,12 +24,13 @@ use tar::EntryType;
 
 use super::StoredFolder;
 use super::archive::{as_path, read_section, write_section};
+use super::hard_links::LinkedName;
 use crate::checkout::git::entries;
 use crate::files::{Found, folder_and_name, invalid, open_below};
 use crate::job::temp_path_of;
 
 /// The list of one folder is kept in memory.
-const LIST_BYTES_MAX: usize = 128 << 20;
+pub(super) const LIST_BYTES_MAX: usize = 128 << 20;
 const SETUID: u32 = 0o4000;
 const SETGID: u32 = 0o2000;
 const SPECIAL_BITS: u32 = 0o7000;
@@ -63,6 +64,16 @@ pub(super) struct Collector {
     /// Each path is followed by a zero byte.
     paths: BTreeMap<Attributes, Vec<u8>>,
     bytes: usize,
+    collected: Collected,
+}
+
+#[derive(Default)]
+pub(super) struct Collected {
+    /// The list for [`restore`].
+    pub(super) attributes: Vec<u8>,
+    pub(super) linked: Vec<LinkedName>,
+    /// A user whose files will return as the worker's.
+    pub(super) lost_owner: Option<u32>,
 }
 
 impl Collector {
@@ -75,6 +86,7 @@ impl Collector {
             counts_owners: geteuid().is_root() || temp_path_of(&folder.private).is_some(),
             paths: BTreeMap::new(),
             bytes: 0,
+            collected: Collected::default(),
         })
     }
 
@@ -95,27 +107,33 @@ impl Collector {
                 .then(|| (stat.st_mtime, i64::try_from(stat.st_mtime_nsec).unwrap_or(0))),
             extended: extended_of(&path_through(found.parent, found.name))?,
         };
-        if attributes.is_plain() {
-            return Ok(());
-        }
-        if !self.paths.contains_key(&attributes) {
-            attributes.check_restorable()?;
-            self.bytes += serde_json::to_vec(&attributes)?.len();
-        }
         let path = found.path.as_os_str().as_bytes();
-        self.bytes += path.len() + 1;
+        if attributes.user.is_none() && !self.usual_users.contains(&stat.st_uid) {
+            self.collected.lost_owner.get_or_insert(stat.st_uid);
+        }
+        if let Some(name) = LinkedName::of(found) {
+            self.bytes += path.len() + size_of::<LinkedName>();
+            self.collected.linked.push(name);
+        }
+        if !attributes.is_plain() {
+            if !self.paths.contains_key(&attributes) {
+                attributes.check_restorable()?;
+                self.bytes += serde_json::to_vec(&attributes)?.len();
+            }
+            self.bytes += path.len() + 1;
+            self.paths.entry(attributes).or_default().extend(path.iter().chain(&[0]));
+        }
         if self.bytes > LIST_BYTES_MAX {
             let limit = LIST_BYTES_MAX >> 20;
             return Err(invalid(format!(
-                "the owners and attributes of the files take more than {limit} MiB"
+                "the attributes and hard links of the files take more than {limit} MiB"
             )));
         }
-        self.paths.entry(attributes).or_default().extend(path.iter().chain(&[0]));
         Ok(())
     }
 
-    /// Adds the folder itself, and returns the list for [`restore`].
-    pub(super) fn finish(mut self, root: &File) -> io::Result<Vec<u8>> {
+    /// Adds the folder itself.
+    pub(super) fn finish(mut self, root: &File) -> io::Result<Collected> {
         let (name, stat) = (OsStr::new("."), fstat(root)?);
         self.add(&Found { parent: root, name, path: Path::new(name), kind: EntryType::Directory, stat })?;
         let mut list = Vec::new();
@@ -123,7 +141,7 @@ impl Collector {
             write_section(&mut list, &serde_json::to_vec(attributes)?)?;
             write_section(&mut list, paths)?;
         }
-        Ok(list)
+        Ok(Collected { attributes: list, ..self.collected })
     }
 }
 

@@ -129,6 +129,11 @@ impl CachedFiles {
         let Some(&(cache, _)) = self.unseen.get(&key).filter(|(_, known)| *known == stamp(entry)) else {
             return false;
         };
+        // The archive has only whole seconds for the folders and links of a cache that this job has saved.
+        let (origin, times) = &self.caches[cache];
+        if !entry.kind.is_file() && origin.before.is_none() && times.is_empty() {
+            return false;
+        }
         self.unseen.remove(&key);
         self.needed.insert(cache);
         true

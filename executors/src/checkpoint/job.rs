@@ -1,6 +1,6 @@
 //! The parts of a job's seal that lie outside its folder: its homes, its temporary folders, and the tools into which its
 //! steps have installed packages. In the stream of a link, the omitted caches come first, then the [`Details`] of
-//! all folders, and then one archive for each part.
+//! all folders, the hard links, and then one archive for each part.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read, Seek, Write};
@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::archive::{check_size, open_root, read_number, read_section, remove, write_section};
 use super::attributes::{self, Collector};
 use super::caches::{self, CachedFiles, OmittedCache};
+use super::hard_links::{self, HardLinks};
 use super::{StoredFolder, git_index};
 use crate::files::{Found, Listing, empty_folder, open_inside, unpack_exactly};
 use crate::job::{HOME_MARK, restore_temp_folder, temp_folder_of, temp_path_of};
@@ -78,6 +79,12 @@ pub(super) struct JobHead {
     /// The folders that have [`Details`]. An older seal has none.
     #[serde(default)]
     detailed: Vec<Area>,
+    /// Whether a list of hard links follows the details.
+    #[serde(default)]
+    has_hard_links: bool,
+    /// The user of a pod's container, whose files return as the worker's. Only root could give them back.
+    #[serde(default)]
+    lost_owner: Option<u32>,
 }
 
 /// What the archive of a folder does not hold.
@@ -110,6 +117,12 @@ impl JobHead {
         {
             warnings.push(moved("the job's temporary folder", old, &new, "`TMPDIR`"));
         }
+        warnings.extend(self.lost_owner.map(|user| {
+            format!(
+                "the files of the user {user} now belong to the worker's user. Other users can still write to them, but \
+                 cannot change their modes or times. A step that needs this must copy them first, or omit its `user`"
+            )
+        }));
         warnings
     }
 }
@@ -119,6 +132,7 @@ pub(super) struct ListedJob {
     pub(super) head: JobHead,
     caches: Vec<OmittedCache>,
     details: Vec<Details>,
+    hard_links: Vec<u8>,
     listings: Vec<Listing>,
 }
 
@@ -133,7 +147,9 @@ impl ListedJob {
         is_cancelled: &dyn Fn() -> bool,
     ) -> io::Result<Self> {
         let (mut areas, mut listings, mut tools) = (Vec::new(), Vec::new(), Vec::new());
-        let mut attributes = vec![of_work.finish(&open_root(folder)?)?];
+        let (of_work, mut links) = (of_work.finish(&open_root(folder)?)?, HardLinks::default());
+        let (mut attributes, mut lost_owner) = (vec![of_work.attributes], of_work.lost_owner);
+        links.add(of_work.linked)?;
         for area in Area::OUTSIDE {
             let root = match area.open(folder, false) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
@@ -160,7 +176,12 @@ impl ListedJob {
                 let mut observe = |found: &Found<'_>| collector.add(found);
                 let mut listing =
                     Listing::filtered(root.try_clone()?, &patterns, is_cancelled, &mut observe, is_own)?;
-                attributes.push(collector.finish(&root)?);
+                let collected = collector.finish(&root)?;
+                attributes.push(collected.attributes);
+                lost_owner = lost_owner.or(collected.lost_owner);
+                for path in links.add(collected.linked)? {
+                    listing.entries.remove(&path);
+                }
                 listing.make_exact();
                 listings.push(listing);
                 areas.push(area);
@@ -176,10 +197,12 @@ impl ListedJob {
             tools,
             cache_count: caches.len(),
             detailed: [&[Area::Work][..], &areas[..]].concat(),
+            has_hard_links: !links.list.is_empty(),
+            lost_owner,
             areas,
             marks: carried_marks(&folder.private)?,
         };
-        Ok(Self { head, caches, details: details.collect(), listings })
+        Ok(Self { head, caches, details: details.collect(), hard_links: links.list, listings })
     }
 
     /// `folder_bytes` is the size of the files that the seal stores of the job's folder.
@@ -198,6 +221,9 @@ impl ListedJob {
                 write_section(output, section)?;
             }
         }
+        if self.head.has_hard_links {
+            write_section(output, &self.hard_links)?;
+        }
         for listing in &self.listings {
             let mut archive = tempfile::tempfile_in(&folder.private)?;
             listing.pack(BufWriter::new(&archive), is_cancelled)?;
@@ -214,6 +240,7 @@ pub(super) struct StoredJob {
     pub(super) head: JobHead,
     pub(super) caches: Vec<OmittedCache>,
     details: Vec<Details>,
+    hard_links: Vec<u8>,
 }
 
 impl StoredJob {
@@ -225,7 +252,8 @@ impl StoredJob {
             let git = git_index::Notes { indexes: read_section(input)?, tracked: read_section(input)? };
             details.push(Details { attributes, git });
         }
-        Ok(Self { head, caches, details })
+        let hard_links = if head.has_hard_links { read_section(input)? } else { Vec::new() };
+        Ok(Self { head, caches, details, hard_links })
     }
 
     pub(super) fn skip_areas(&self, input: &mut impl Read) -> io::Result<()> {
@@ -267,9 +295,10 @@ impl StoredJob {
 
     /// Call this when all folders have their files. The indexes come last, because they record each change.
     pub(super) fn restore_details(&self, folder: &StoredFolder) -> io::Result<()> {
-        let mut folders = Vec::new();
-        for (area, details) in self.head.detailed.iter().zip(&self.details) {
-            let root = area.open(folder, false)?;
+        let roots = self.head.detailed.iter().map(|area| area.open(folder, false));
+        let (roots, mut folders) = (roots.collect::<io::Result<Vec<_>>>()?, Vec::new());
+        hard_links::restore(&self.hard_links, &roots)?;
+        for (root, details) in roots.into_iter().zip(&self.details) {
             attributes::restore(&details.attributes, &root)?;
             folders.push((root, &details.git));
         }

@@ -8,6 +8,7 @@ mod commit;
 mod delta;
 pub(crate) mod effects;
 mod git_index;
+mod hard_links;
 mod job;
 mod links;
 pub(crate) mod seal;

@@ -252,6 +252,38 @@ async fn a_seal_keeps_owners_special_bits_pipes_extended_attributes_and_early_ti
     shell(&last.root, "chmod u+w locked");
 }
 
+#[tokio::test]
+async fn a_hard_link_between_the_folder_and_the_home_stays_one_file_and_counts_once() {
+    let (parent, mut store) = (tempfile::tempdir().unwrap(), Store::default());
+    let mut last = StoredFolder { bytes_max: 1 << 20, ..sealed(folder(parent.path(), "first")) };
+    shell(
+        &last.root,
+        "mkdir ../home/store; head -c 600K /dev/urandom >a; chmod u+s a; ln a b
+        ln a ../home/store/c; ln a ../home/store/d; chmod 555 ../home/store",
+    );
+    let describe = "find . ../home -printf '%p %M %T@\\n' | sort; cksum ../home/store/*; stat -c %h a";
+    let expected = shell(&last.root, describe);
+    for name in ["second", "third"] {
+        store.save(&last, true);
+        shell(&last.root, "chmod u+w ../home/store");
+        last = sealed(folder(parent.path(), name));
+        store.restore_job(&last, None).await.unwrap();
+        assert_eq!(shell(&last.root, describe), expected);
+    }
+    shell(&last.root, "chmod u+w ../home/store");
+}
+
+#[tokio::test]
+async fn a_local_clone_is_restored_although_it_shared_the_packs_of_the_commit() {
+    let (parent, mut store) = (tempfile::tempdir().unwrap(), Store::default());
+    let old = sealed(checked_out(parent.path(), json!({})).await);
+    shell(&old.root, "git clone -q . ../home/clone");
+    store.save(&old, true);
+    let new = sealed(folder(parent.path(), "new"));
+    store.restore_job(&new, Some(repeated(parent.path()))).await.unwrap();
+    shell(&new.root, "git fsck; git -C ../home/clone fsck");
+}
+
 #[test]
 fn a_folder_that_lacks_its_attributes_does_not_count_as_restored() {
     let parent = tempfile::tempdir().unwrap();

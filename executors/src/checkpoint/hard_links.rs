@@ -1,0 +1,108 @@
+//! Keeps the hard links of a sealed job. An archive cannot link a name to a file in another folder of the job, or to one
+//! that a cache supplies.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::ffi::OsStr;
+use std::fs::File;
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
+
+use rustix::fs::{AtFlags, linkat, statat, unlinkat};
+
+use super::archive::{as_path, read_section, write_section};
+use super::attributes::{LIST_BYTES_MAX, keeping_mode_and_time};
+use super::commit::is_pack;
+use crate::files::{Found, folder_and_name, invalid, open_below};
+
+/// One name of a file that has several.
+pub(super) struct LinkedName {
+    /// Includes the time of the last change, because a new file may get the inode of a removed one.
+    file: [i128; 4],
+    path: PathBuf,
+}
+
+impl LinkedName {
+    /// Leaves out git's packs. They never change, and have other names after a restore.
+    pub(super) fn of(found: &Found<'_>) -> Option<Self> {
+        let stat = &found.stat;
+        (found.kind.is_file() && stat.st_nlink > 1 && !is_pack(found.path)).then(|| Self {
+            file: [stat.st_dev.into(), stat.st_ino.into(), stat.st_ctime.into(), stat.st_ctime_nsec.into()],
+            path: found.path.to_owned(),
+        })
+    }
+}
+
+/// A stored name is the position of its folder in one byte, followed by its path.
+#[derive(Default)]
+pub(super) struct HardLinks {
+    first_names: HashMap<[i128; 4], Vec<u8>>,
+    folder_count: u8,
+    /// Two sections for each further name of a file: the first name, and this one.
+    pub(super) list: Vec<u8>,
+}
+
+impl HardLinks {
+    /// Adds the names in the next folder. Returns those whose file is in an earlier folder, which no archive needs.
+    pub(super) fn add(&mut self, names: Vec<LinkedName>) -> io::Result<Vec<PathBuf>> {
+        let (folder, mut repeated) = (self.folder_count, Vec::new());
+        self.folder_count += 1;
+        for LinkedName { file, path } in names {
+            let name = [&[folder][..], path.as_os_str().as_bytes()].concat();
+            match self.first_names.entry(file) {
+                Entry::Vacant(first) => _ = first.insert(name),
+                Entry::Occupied(first) => {
+                    write_section(&mut self.list, first.get())?;
+                    write_section(&mut self.list, &name)?;
+                    repeated.extend((first.get()[0] != folder).then_some(path));
+                }
+            }
+            if self.list.len() > LIST_BYTES_MAX {
+                let limit = LIST_BYTES_MAX >> 20;
+                return Err(invalid(format!("the names of the job's hard links take more than {limit} MiB")));
+            }
+        }
+        Ok(repeated)
+    }
+}
+
+/// `roots` has the restored folders, in the order in which they were added. No step may be using them.
+pub(super) fn restore(mut list: &[u8], roots: &[File]) -> io::Result<()> {
+    while !list.is_empty() {
+        let (first, further) = (read_section(&mut list)?, read_section(&mut list)?);
+        link(roots, &first, &further).map_err(|error| {
+            let message = format!(
+                "{} cannot become a hard link again: {error}. On each worker, put `--workspaces` and `TMPDIR` on one \
+                 file system that has hard links",
+                as_path(further.get(1..).unwrap_or_default()).display()
+            );
+            io::Error::new(error.kind(), message)
+        })?;
+    }
+    Ok(())
+}
+
+fn link(roots: &[File], first: &[u8], further: &[u8]) -> io::Result<()> {
+    let ((source, first), (parent, name)) = (open_parent(roots, first)?, open_parent(roots, further)?);
+    let inode = |folder: &File, name: &OsStr| {
+        statat(folder, name, AtFlags::SYMLINK_NOFOLLOW).map(|found| (found.st_dev, found.st_ino))
+    };
+    let present = inode(&parent, name).ok();
+    if present == Some(inode(&source, first)?) {
+        return Ok(());
+    }
+    keeping_mode_and_time(&parent, || {
+        if present.is_some() {
+            unlinkat(&parent, name, AtFlags::empty())?;
+        }
+        Ok(linkat(&source, first, &parent, name, AtFlags::empty())?)
+    })
+}
+
+fn open_parent<'a>(roots: &[File], stored: &'a [u8]) -> io::Result<(File, &'a OsStr)> {
+    let (position, path) = stored.split_first().ok_or(io::ErrorKind::InvalidData)?;
+    let root = roots.get(usize::from(*position)).ok_or(io::ErrorKind::InvalidData)?;
+    let (folder, name) = folder_and_name(as_path(path))?;
+    Ok((open_below(root.try_clone()?, folder, false)?, name))
+}
