@@ -86,6 +86,43 @@ def test_the_steps_of_a_job_share_their_files_and_services_across_images_and_use
     assert "test sums failed" in failure(release, pool.start(release, alone))
 
 
+def test_the_files_of_another_user_stop_neither_git_nor_a_download(release: Release) -> None:
+    pool.install(release)
+    build = {"id": "build", "run": "mkdir -p dist/lib; echo 1 > dist/lib/app", "artifacts": {"dist": "dist"}}
+    run_id = pool.start(
+        release,
+        build,
+        {"image": {"name": images.ORC, "user": 1000}, "run": "git init --quiet inner"},
+        as_user(1000, "umask 077; rm -r dist; mkdir -p dist/lib; echo 2 > own"),
+        {"files": ["build.dist"], "run": "git -C inner status; cat dist/lib/app own"},
+        workspace=True,
+    )
+    passed(release, run_id)
+
+
+def test_needed_services_that_wait_for_each_other_become_ready(release: Release) -> None:
+    pool.install(release)
+
+    def peer(port: int, other: int) -> Manifest:
+        ready = f'[ "$(redis-cli -p {other} ping)" = PONG ]; sleep 1; redis-cli -p {port} set joined yes'
+        return {"image": images.REDIS, "command": [*REDIS, "--port", str(port)], "ready": ready}
+
+    joined = '[ "$(redis-cli -p 7001 get joined)$(redis-cli -p 7002 get joined)" = yesyes ] && exec sleep 600'
+    app = {"image": images.REDIS, "needs": ["one", "two"], "command": ["sh", "-c", joined]}
+    services = {"one": peer(7001, 7002), "two": peer(7002, 7001), "app": app}
+    passed(release, pool.start(release, {"image": images.BUSYBOX, "services": services, "run": "true"}))
+    pool.wait_until_clean(release)
+
+
+def test_a_job_that_loses_its_pod_at_a_deadline_says_so(release: Release) -> None:
+    pool.install(release, grace_seconds=6)
+    run_id = pool.start(release, {"run": "true"}, {"run": 'echo "waiting in $HOSTNAME"; sleep 600'}, workspace=True)
+    pod = waiting_pod(release, run_id, attempt=1)
+    in_jobs(release, "patch", "pod", pod, '--patch={"spec": {"activeDeadlineSeconds": 1}}')
+    error = failure(release, run_id)
+    assert "WORKSPACE_LOST" in error and "deadline" in error.lower(), error
+
+
 def test_a_step_that_its_pod_cannot_serve_says_why(release: Release) -> None:
     pool.install(release)
     step = {"image": images.BUSYBOX, "run": "true"}
@@ -136,6 +173,7 @@ def test_a_sealed_job_continues_in_another_pod_with_its_home_and_tmp(release: Re
     pool.install(release)
     steps = [
         {"id": "before", "run": "echo $HOSTNAME > pod; echo 1 > ~/home; echo 2 > /tmp/tmp; echo WORD=3 >> $ORC_ENV"},
+        as_user(1000, "touch own"),
         {"id": "pause", "approval": {"prompt": "Go on?"}},
         {"id": "after", "run": '[ "$(cat pod)" != $HOSTNAME ]; echo found $(cat ~/home /tmp/tmp) $WORD $(cat source)'},
     ]
@@ -148,6 +186,7 @@ def test_a_sealed_job_continues_in_another_pod_with_its_home_and_tmp(release: Re
         release.orc("approval", "approve", approval["id"])
         log = passed(release, approval["runId"])
     assert "found 1 2 3 4" in log and "Restored the folder from its seal" in log
+    assert "the files of the user 1000 now belong to the worker's user" in log
 
 
 def test_a_deleted_pod_finishes_its_job_with_its_services_and_its_failure_is_no_verdict(release: Release) -> None:

@@ -408,7 +408,7 @@ impl Cursor {
     fn enter(&mut self, names: &[&OsStr]) -> io::Result<&File> {
         let shared = self.open.iter().zip(names).take_while(|(open, name)| open.name == **name).count();
         for OpenFolder { file, attributes, .. } in self.open.drain(shared..).rev() {
-            attributes.map_or(Ok(()), |attributes| attributes.apply(&file))?;
+            if_owned(&file, attributes.map_or(Ok(()), |attributes| attributes.apply(&file)))?;
         }
         for name in &names[shared..] {
             let has_written =
@@ -420,7 +420,7 @@ impl Cursor {
             let present = Attributes { mode: found.mode(), modified: found.modified()? };
             let attributes = (is_locked || self.is_exact).then_some(present);
             if is_locked {
-                file.set_permissions(Permissions::from_mode(found.mode() | 0o700))?;
+                if_owned(&file, file.set_permissions(Permissions::from_mode(found.mode() | 0o700)))?;
             }
             self.open.push(OpenFolder { name: name.into(), file, attributes });
         }
@@ -430,6 +430,12 @@ impl Cursor {
     fn current(&self) -> &File {
         self.open.last().map_or(&self.target, |folder| &folder.file)
     }
+}
+
+/// A folder of another user, as a step in a pod leaves it, takes files but keeps its mode and its time.
+fn if_owned(folder: &File, change: io::Result<()>) -> io::Result<()> {
+    let is_denied = change.as_ref().is_err_and(|error| error.kind() == ErrorKind::PermissionDenied);
+    if is_denied && folder.metadata()?.uid() != rustix::process::geteuid().as_raw() { Ok(()) } else { change }
 }
 
 /// Squeezes all later times into the minute before `limit`. Their order stays, also across archives, so a build

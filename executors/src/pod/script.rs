@@ -14,7 +14,7 @@ use super::Pod;
 use super::files::SharedFiles;
 use super::launcher::{Connection, Launcher, Request};
 use super::reports::REPORT_INTERVAL;
-use super::users::OtherUser;
+use super::users::{OtherUser, trust_repositories};
 use crate::container::{self, CONTAINER_FAILED, HOME, OUT_OF_MEMORY};
 use crate::exports::{DEFAULT_PATH, extend_path};
 use crate::job::ConfinedFolders;
@@ -52,10 +52,11 @@ impl Pod {
         }?;
         let (start, user) = (connection.start, OtherUser::of(connection.uid));
         let mut request = request(place, &program, &connection)?;
+        if user.is_some() || self.0.plan.containers.values().any(|other| other.user.is_some()) {
+            trust_repositories(place.folder, &mut request.env).map_err(no_folder)?;
+        }
         if let Some(user) = user {
-            ctx.alive_while(user.lend(self.volume(), place.folder, &mut request.env))
-                .await
-                .map_err(no_folder)?;
+            ctx.alive_while(user.lend(self.volume())).await.map_err(no_folder)?;
         }
         let files = SharedFiles::new(self.volume(), place.folder).map_err(no_folder)?;
         request
