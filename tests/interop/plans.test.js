@@ -5,6 +5,7 @@ import { after, before, describe, test } from "node:test";
 
 import { HOSTS } from "./changes/hosts.js";
 import { scope } from "./cluster.js";
+import { pathOf } from "./gitea/connect.js";
 import { refusal } from "./github/server.js";
 import { until } from "./backlogs/backlog.js";
 import { propose, tasksOf, testPlans } from "./backlogs/plans.js";
@@ -14,20 +15,33 @@ const file = scope();
 const started = startAgent(file);
 after(() => file.close());
 
-async function connect(kind, ...rest) {
-  const { cluster, agent } = await started;
-  const host = await HOSTS[kind](file, cluster, FILES, ...rest);
+/** The repository is removed at the end of `t`, because its polls would slow down the later tests. */
+async function connect(t, kind, ...rest) {
+  const [{ cluster, agent }, own] = [await started, scope()];
+  t.after(() => own.close());
+  const host = await HOSTS[kind](own, cluster, FILES, ...rest);
+  own.after(() => cluster.call("DELETE", pathOf(host.repository)));
   if (kind === "gitea") await host.repository.call("POST", "/labels", { name: "plan", color: "#ff0000" });
   // The doubles deliver no review and no status.
   return { agent, site: await siteOf(cluster, host, host.double ? ["--poll=2s"] : []) };
 }
 
-describe("plans", { concurrency: true }, () => {
+/** The tests of a suite share a repository. */
+function share(...args) {
+  const [shared, suite] = [{}, scope()];
+  before(async () => Object.assign(shared, await connect(suite, ...args)));
+  after(async () => {
+    await suite.close();
+    assert.deepEqual(shared.site.host.double?.violations ?? [], []);
+  });
+  return shared;
+}
+
+// This process serves all doubles, and each call of git blocks it. So each wait grows with the number of running tests.
+describe("plans", { concurrency: 2 }, () => {
   for (const [kind, ...rest] of [["gitea", "bot"], ["github"], ["gitlab"]]) {
-    describe(kind, () => {
-      const shared = {};
-      before(async () => Object.assign(shared, await connect(kind, ...rest)));
-      after(() => assert.deepEqual(shared.site.host.double?.violations ?? [], []));
+    describe(kind, { concurrency: 2 }, () => {
+      const shared = share(kind, ...rest);
       testPlans(kind, shared);
 
       if (kind === "gitea") return;
@@ -39,12 +53,24 @@ describe("plans", { concurrency: true }, () => {
         repository.merge(repository.addPull("topic", `Closes #${blocker}`));
         assert.ok((await agent.round(title)).folder.includes("handmade"));
       });
+
+      if (kind === "github") return;
+      test("a requirement that becomes confidential gets no public tasks", async () => {
+        const [{ site, agent }, answer] = [shared, Promise.withResolvers()];
+        agent.script("Secret", answer.promise);
+        const parent = await site.assign("Secret", { labels: ["plan"] });
+        await agent.round("Secret");
+        site.host.repository.tracker.find(parent).confidential = true;
+        answer.resolve(planOf("Secret", "a"));
+        const { runId } = await until("the step has the plan", () => site.row(parent).then((row) => row.phase !== "working" && row));
+        assert.deepEqual(await tasksOf(site, "Secret"), []);
+        assert.match((await (await started).cluster.ended(runId)).error.message, /has become confidential/);
+      });
     });
   }
 
   describe("what people see and change on Gitea", { concurrency: false }, () => {
-    const shared = {};
-    before(async () => Object.assign(shared, await connect("gitea", "bot")));
+    const shared = share("gitea", "bot");
 
     test("the approver sees the titles of links, and a text that stays hidden goes back to the planner", async () => {
       const { site, agent } = shared;
@@ -95,8 +121,8 @@ describe("plans", { concurrency: true }, () => {
     });
   });
 
-  test("a lost answer to the creation of a task doubles no issue", async () => {
-    const shared = await connect("github", "hub/lost");
+  test("a lost answer to the creation of a task doubles no issue", async (t) => {
+    const shared = await connect(t, "github", "hub/lost");
     const { double } = shared.site.host;
     double.intercept = (request, handle) => {
       if (request.method !== "POST" || !request.path.endsWith("/issues")) return handle(request);
@@ -109,8 +135,8 @@ describe("plans", { concurrency: true }, () => {
     assert.deepEqual(shared.site.blockers(second), [first]);
   });
 
-  test("labels of GitHub in another case start a plan and its task", async () => {
-    const { site, agent } = await connect("github", "hub/case");
+  test("labels of GitHub in another case start a plan and its task", async (t) => {
+    const { site, agent } = await connect(t, "github", "hub/case");
     site.host.repository.labels = ["Agent", "Plan"];
     agent.script("Case", planOf("Case", "a"));
     const parent = await site.assign("Case", { labels: ["Plan"] });
@@ -119,25 +145,25 @@ describe("plans", { concurrency: true }, () => {
     await site.lands((await tasksOf(site, "Case"))[0].number);
   });
 
-  test("a task that is transferred to another repository is dropped", async () => {
-    const shared = await connect("github", "hub/moved");
+  test("a task that is transferred to another repository is dropped", async (t) => {
+    const shared = await connect(t, "github", "hub/moved");
     const { double, repository } = shared.site.host;
     const [, task] = await propose(shared, "Moved", planOf("Moved", "a"));
-    let view;
-    double.intercept = async (request, handle) => {
+    const issue = repository.tracker.find(task);
+    const view = await (await fetch(`${double.url}/repos/hub/moved/issues/${task}`, { headers: { authorization: `Bearer ${double.token}` } })).json();
+    // No list of the earlier repository has it any more.
+    issue.isDeleted = true;
+    double.intercept = (request, handle) => {
       if (request.path.startsWith("/repositories/9/")) return { status: 200, body: { ...view, number: 7, repository_url: `${double.url}/repos/hub/other` } };
       if (!request.path.endsWith(`/issues/${task}`)) return handle(request);
-      view = (await handle(request)).body ?? view;
       return { status: 301, headers: { location: `${double.url}/repositories/9/issues/7` }, body: {} };
     };
-    await double.deliverIssue(repository.tracker.find(task), "transferred");
+    await double.deliverIssue(issue, "transferred");
     await shared.site.reaches(task, "dropped");
   });
 
-  describe("changes after the proposal", { concurrency: true }, () => {
-    const shared = {};
-    before(async () => Object.assign(shared, await connect("github", "hub/changes")));
-    after(() => assert.deepEqual(shared.site.host.double.violations, []));
+  describe("changes after the proposal", { concurrency: 3 }, () => {
+    const shared = share("github", "hub/changes");
 
     test("a stop from an outage of more than 48 hours counts, and an approval from then gets a reply", async () => {
       const { site } = shared;
@@ -197,6 +223,8 @@ describe("plans", { concurrency: true }, () => {
       await until("the first task waits too", async () => /is blocked: the issue waits for/.test((await site.row(first)).reason));
       assert.deepEqual(agent.rounds("Held b"), []);
       site.close(blocker);
+      // A start covers only the blockers that are known to be closed.
+      await until("the first task reports that", async () => /is blocked: the blocker .* is closed/.test((await site.row(first)).reason));
       await site.orders(parent, "start", /@ann/);
       await site.lands(first);
       await site.lands(second);
@@ -290,9 +318,7 @@ describe("plans", { concurrency: true }, () => {
   });
 
   describe("sub-issues on GitHub", { concurrency: false }, () => {
-    const shared = {};
-    before(async () => Object.assign(shared, await connect("github", "hub/links")));
-    after(() => assert.deepEqual(shared.site.host.double.violations, []));
+    const shared = share("github", "hub/links");
 
     const isLink = ({ path }) => path.endsWith("/sub_issues");
     const parentsOf = async (name) => (await tasksOf(shared.site, name)).map(({ parent }) => parent);

@@ -18,6 +18,8 @@ export async function propose({ site, agent }, name, ...answers) {
   agent.script(name, ...answers);
   const parent = await site.assign(name, { body: "The requirement.", labels: ["plan"] });
   await site.shows(parent, /The plan needs an approval/);
+  // The comment precedes the state that a command reports.
+  await site.reaches(parent, "review");
   return [parent, ...(await tasksOf(site, name)).map(({ number }) => number)];
 }
 

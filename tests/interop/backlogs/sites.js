@@ -77,8 +77,12 @@ export async function siteOf(cluster, host, flags = [], tracker = undefined, env
     assert.equal(code, 0, output);
     return output;
   };
-  // No issue of a double may have the number of a pull request.
-  if (double) repository.issues.length = 100;
+  if (double) {
+    // No issue may have the number of a pull request.
+    repository.issues.length = 100;
+    // Each item of a list costs a request here, and a slow machine polls for longer. waiting-issues.test.js counts requests.
+    double.quota.limit = 1_000_000;
+  }
   const output = await orc("set", "--grant-actions=agent,repo.*,repo.land,repo.plan", ...flags);
   const backlog = backlogOf(cluster, repository, tracker ?? (double ? trackerOfDouble(double) : trackerOfGitea(repository, { ann, guest })));
   const [tested, approved] = [new Set(), new Set()];
