@@ -252,7 +252,9 @@ describe("plans", { concurrency: 2 }, () => {
 
     test("the tasks start as soon as the blocker of their requirement has landed", async () => {
       const { site, agent } = shared;
-      const [, blocker] = await proposeBlocked("Released");
+      const [parent, blocker] = await proposeBlocked("Released");
+      // A poll that examines the requirement itself would also visit its tasks.
+      await until("the requirement is quiet", () => Date.now() > Date.parse(site.host.repository.tracker.find(parent).changedAt) + 20_000);
       site.host.push({ released: "" }, "released");
       site.host.repository.merge(site.host.repository.addPull("released", `Closes #${blocker}`));
       await agent.round("Released a");
