@@ -200,6 +200,17 @@ describe("plans", { concurrency: 2 }, () => {
       await until("the requirement is closed", () => !site.all().find(({ number }) => number === parent).isOpen);
     });
 
+    test("a task that a plan of its own has resolved counts as landed", async () => {
+      const { site, agent } = shared;
+      const [parent, task] = await propose(shared, "Outer", planOf("Outer", "a"));
+      agent.script("Outer a", planOf("Inner", "a"));
+      await site.label(task, "plan");
+      await site.shows(task, /The plan needs an approval/);
+      await site.orders(task, "approve", /is approved/);
+      await site.lands((await tasksOf(site, "Inner"))[0].number);
+      assert.match(await site.shows(parent, /All tasks/), /All tasks have landed\./);
+    });
+
     test("a task that a person has linked to a dropped one waits for the blockers of that one", async () => {
       const { site } = shared;
       const [parent, first, second, third] = await propose(shared, "Chain", planOf("Chain", "a", "b<a", "c"));

@@ -43,7 +43,7 @@ use crate::repositories::{
     intake::failures,
     restore::or_empty,
     work::{
-        issue_facts, plan_text,
+        self, issue_facts, plan_text,
         standing::{self, Standing},
     },
 };
@@ -274,7 +274,7 @@ impl Planning<'_> {
                 action.deliver_issue(id.number).await?;
                 return Err(action.paused(&format!("{id} is open again")));
             }
-            if issue.is_none() || !self.is_resolved_by_person(id.number, &tip).await? {
+            if issue.is_none() || !self.is_resolved_otherwise(id.number, &tip).await? {
                 dropped.push(item);
             }
         }
@@ -299,10 +299,17 @@ impl Planning<'_> {
         Ok(json!({"done": true, "feedback": "", "onto": null, "tasks": self.numbers()}))
     }
 
-    /// Whether the target has the merge that has closed the task.
-    async fn is_resolved_by_person(&self, number: u64, tip: &str) -> Result<bool, Failed> {
-        let (hosts, remote) = (self.action.hosts, &self.action.remote);
-        let commits = or_empty(hosts.closing_commits(remote, number).await)?;
+    /// Whether the target has the work of another file on the task, such as a plan of its own, or else the merge that
+    /// has closed it.
+    async fn is_resolved_otherwise(&self, number: u64, tip: &str) -> Result<bool, Failed> {
+        let Action { hosts, remote, cluster, settings, .. } = self.action;
+        let items = work::items_of_issue(cluster, self.item.key.repo.clone(), settings.issue(number)).await;
+        let items = items.map_err(unreadable)?;
+        let landed = items.iter().filter(|item| item.outcome() == Some(WorkOutcome::Landed));
+        let mut commits: Vec<String> = landed.flat_map(WorkItem::commits).map(ToString::to_string).collect();
+        if commits.is_empty() {
+            commits = or_empty(hosts.closing_commits(remote, number).await)?;
+        }
         for commit in &commits {
             if !or_empty(hosts.contains(remote, tip, commit).await)? {
                 return Ok(false);
