@@ -2805,6 +2805,10 @@ function isRefusal(error) {
   return [401, 403, 426].includes(status) || !/^(HTTP_|DECODE$)/.test(error.code);
 }
 __name(isRefusal, "isRefusal");
+function isFromProxy(error) {
+  return error instanceof OrcError && (error.status === 426 || error.code.startsWith("HTTP_"));
+}
+__name(isFromProxy, "isFromProxy");
 function wellFormed(text, lengthMax) {
   return text.slice(0, lengthMax).replace(new RegExp("\\p{Surrogate}", "gu"), "\uFFFD");
 }
@@ -6379,7 +6383,7 @@ var PollLink = class {
     const { receive } = this.#options;
     if (type === "ack" || type === "nack") receive({ type: "settled", messageId, token, stale: true });
     if (type !== "complete" && type !== "fail") return;
-    if (isRefusal(error)) this.#answer("refused", taskId, token);
+    if (isRefusal(error) && !isFromProxy(error)) this.#answer("refused", taskId, token);
     else receive({ type: "retry", taskId, token, retryAfter: RESEND_PAUSE2 });
   }
   /**
@@ -6937,11 +6941,12 @@ var Worker = class {
   }
   /**
    * Whether connecting again cannot help. Before the first session, a strange answer means a wrong address.
+   * After it, the refusal of a proxy is an outage.
    * @param {unknown} error
    */
   #isFinal(error) {
     const isStrange = !(error instanceof OrcError) || hasCode(error, "DECODE");
-    return isRefusal(error) || isStrange && !this.#hasHadSession;
+    return this.#hasHadSession ? isRefusal(error) && !isFromProxy(error) : isRefusal(error) || isStrange;
   }
   #drain() {
     if (this.#isDraining || this.#life.signal.aborted) return;

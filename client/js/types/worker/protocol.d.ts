@@ -101,6 +101,11 @@ export declare function describeFailure(thrown: unknown): {
  */
 export declare function isRefusal(error: unknown): boolean;
 /**
+ * Whether a proxy has answered instead of a node, or has dropped the upgrade.
+ * @param {unknown} error
+ */
+export declare function isFromProxy(error: unknown): boolean;
+/**
  * Cuts text, and replaces the unpaired surrogates that UTF-8 cannot hold.
  * @param {string} text
  * @param {number} lengthMax
