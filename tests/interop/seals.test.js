@@ -207,6 +207,22 @@ describe("a sealed job", { concurrency: 3 }, () => {
     await team.assertEnds(await moved(team, steps, { flags: ["--job-homes"] }), "completed");
   });
 
+  test("leaves linked files to their caches again after a restore", async (t) => {
+    const team = await startTeam(t);
+    const install = "mkdir ~/store modules; head -c 2M /dev/urandom >~/store/a; ln ~/store/a modules/a; sleep 0.1";
+    const steps = [
+      { cache: [{ key: "store", paths: ["~/store"] }, { key: "modules", paths: ["modules"] }], run: install },
+      ASK,
+      { run: "touch built" },
+      { effects: true, run: "test modules/a -ef ~/store/a" },
+    ];
+    const runId = await moved(team, steps, { flags: ["--job-homes"] });
+
+    await team.assertEnds(runId, "completed");
+    const sizes = await team.seals(runId);
+    assert.ok(sizes.length === 2 && sizes.every((bytes) => bytes < 1 << 20), `${sizes}`);
+  });
+
   test("counts a file with hard links once toward its size", async (t) => {
     const team = await startTeam(t);
     team.worker("one", { flags: ["--checkpoint-mib=1"] });

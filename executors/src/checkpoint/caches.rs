@@ -9,12 +9,14 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::{self, BufReader, Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use orc_client::wire::ArtifactRef;
 use orc_client::{TaskCtx, TaskError};
+use rustix::fs::Stat;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use tar::EntryType;
 
 use super::archive::{STAMP_DIGITS, as_path, read_section, record, write_section, write_whole};
 use super::{Area, StoredFolder, git_index};
@@ -176,6 +178,30 @@ impl OmittedCache {
         let selection = Selection::new(target, &origin.patterns)?;
         origin.note_with(&folder.private, &self.times, &selection, &|_| true, &self.outdated)
     }
+}
+
+/// Keeps the files of caches untouched for later seals, although new hard links have changed their status as in `changes`.
+pub(super) fn follow_links(private: &Path, changes: &[(Stat, Stat)]) -> io::Result<()> {
+    if changes.is_empty() {
+        return Ok(());
+    }
+    let digits = |stat| record(stamp(&Listed::of(EntryType::Regular, stat, UNIX_EPOCH)), Path::new(""));
+    let stamps = HashMap::<_, _>::from_iter(changes.iter().map(|(old, new)| (digits(old), digits(new))));
+    for note in Vec::from_iter(fs::read_dir(private.join(NOTES)).into_iter().flatten().flatten()) {
+        let mut content = fs::read(note.path())?;
+        let mut records = content.as_slice();
+        (0..2).try_for_each(|_| read_section(&mut records).map(drop))?;
+        let start = content.len() - records.len();
+        for old in
+            content[start..].split_mut(|byte| *byte == 0).filter_map(|record| record.get_mut(..STAMP_DIGITS))
+        {
+            if let Some(new) = stamps.get(&*old) {
+                old.copy_from_slice(new);
+            }
+        }
+        write_whole(&note.path(), &content)?;
+    }
+    Ok(())
 }
 
 /// Removes the notes of caches that were evicted or replaced, so that a seal stores their files itself.

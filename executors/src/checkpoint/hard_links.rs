@@ -9,7 +9,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 
-use rustix::fs::{AtFlags, linkat, statat, unlinkat};
+use rustix::fs::{AtFlags, Stat, linkat, statat, unlinkat};
 
 use super::archive::{as_path, read_section, write_section};
 use super::attributes::{LIST_BYTES_MAX, keeping_mode_and_time};
@@ -68,10 +68,19 @@ impl HardLinks {
 }
 
 /// `roots` has the restored folders, in the order in which they were added. No step may be using them.
-pub(super) fn restore(mut list: &[u8], roots: &[File]) -> io::Result<()> {
+/// Returns the status before and after for each name that existed.
+pub(super) fn restore(mut list: &[u8], roots: &[File]) -> io::Result<Vec<(Stat, Stat)>> {
+    let mut names = Vec::new();
     while !list.is_empty() {
-        let (first, further) = (read_section(&mut list)?, read_section(&mut list)?);
-        link(roots, &first, &further).map_err(|error| {
+        names.extend([read_section(&mut list)?, read_section(&mut list)?]);
+    }
+    let inspect = |stored: &Vec<u8>| {
+        let (parent, name) = open_parent(roots, stored).ok()?;
+        statat(&parent, name, AtFlags::SYMLINK_NOFOLLOW).ok()
+    };
+    let before = Vec::from_iter(names.iter().map(inspect));
+    for [first, further] in names.as_chunks().0 {
+        link(roots, first, further).map_err(|error| {
             let message = format!(
                 "{} cannot become a hard link again: {error}. On each worker, put `--workspaces` and `TMPDIR` on one \
                  file system that has hard links",
@@ -80,7 +89,7 @@ pub(super) fn restore(mut list: &[u8], roots: &[File]) -> io::Result<()> {
             io::Error::new(error.kind(), message)
         })?;
     }
-    Ok(())
+    Ok(before.into_iter().zip(&names).filter_map(|(before, name)| before.zip(inspect(name))).collect())
 }
 
 fn link(roots: &[File], first: &[u8], further: &[u8]) -> io::Result<()> {

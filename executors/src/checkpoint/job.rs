@@ -297,7 +297,7 @@ impl StoredJob {
     pub(super) fn restore_details(&self, folder: &StoredFolder) -> io::Result<()> {
         let roots = self.head.detailed.iter().map(|area| area.open(folder, false));
         let (roots, mut folders) = (roots.collect::<io::Result<Vec<_>>>()?, Vec::new());
-        hard_links::restore(&self.hard_links, &roots)?;
+        caches::follow_links(&folder.private, &hard_links::restore(&self.hard_links, &roots)?)?;
         for (root, details) in roots.into_iter().zip(&self.details) {
             attributes::restore(&details.attributes, &root)?;
             folders.push((root, &details.git));

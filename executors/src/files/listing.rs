@@ -183,7 +183,7 @@ impl Listed {
         Ok(file.map(|(kind, stat)| Self::of(kind, &stat, SystemTime::now())))
     }
 
-    fn of(kind: EntryType, stat: &Stat, now: SystemTime) -> Self {
+    pub(crate) fn of(kind: EntryType, stat: &Stat, now: SystemTime) -> Self {
         let (changed_at, mut hasher) = (super::own_work::changed_at(stat), DefaultHasher::new());
         let uncertain = (changed_at + CLOCK_TICK_MAX > now).then_some(now);
         (stat.st_ino, stat.st_mode, stat.st_size, changed_at, uncertain).hash(&mut hasher);
