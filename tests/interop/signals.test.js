@@ -62,7 +62,7 @@ test("a queued run with a full mailbox does not keep a hook's signal from the ru
   assert.deepEqual(await received(active), [{ paid: true }]);
 });
 
-test("the repetition of a delivery that failed halfway signals no run twice", async (t) => {
+test("the repetition of a delivery that failed halfway signals no run twice, and a further one signals none", async (t) => {
   const { cluster, start, deliver, fill, received } = await startHooked(t);
   const [full, queued] = [await start(), await start()];
   await cluster.call("POST", `/runs/${full}/signals/go`, {});
@@ -72,6 +72,9 @@ test("the repetition of a delivery that failed halfway signals no run twice", as
   await cluster.ended(full);
   assert.equal((await deliver({ paid: true })).status, 200);
   assert.deepEqual(await received(queued), [{ paid: true }]);
+  const later = await start();
+  assert.equal((await deliver({ paid: true })).status, 200);
+  assert.deepEqual(await received(later), []);
 });
 
 test("the signal of a shortened delivery names the fields that it lacks", async (t) => {

@@ -26,7 +26,7 @@ pub(super) async fn to_runs(
     let (workflow, wanted) = (Text::from(name.as_str()), group.clone());
     gateway.cluster.read_barrier().await?;
     let runs = gateway.cluster.inspect(move |state: &State| state.members_of(&workflow, &wanted)).await?;
-    let (mut reached, mut refusal) = (Vec::new(), None);
+    let (of_delivery, mut reached, mut refusal) = (delivery.idempotency(name), Vec::new(), None);
     for &run in &runs {
         let command = match forward.signal.clone() {
             Some(name) => Command::SignalRun { run, name, data: signal_data(delivery)? },
@@ -34,14 +34,7 @@ pub(super) async fn to_runs(
                 Command::CancelRun { run, reason: format!("cancelled by the hook {}", delivery.hook).into() }
             }
         };
-        // The last command has the delivery's own key, which marks the whole delivery as handled. After a
-        // delivery that failed halfway, the last run may be one that it has reached already.
-        let of_delivery = delivery.idempotency(name);
-        let of_run = of_delivery.map(|own| for_run(own, run));
-        let is_last = runs.last() == Some(&run)
-            && refusal.is_none()
-            && gateway.earlier_answer(delivery.call, of_run).await?.is_none();
-        let outcome = gateway.propose(if is_last { of_delivery } else { of_run }, command).await?;
+        let outcome = gateway.propose(of_delivery.map(|own| for_run(own, run)), command).await?;
         if !matches!(outcome.result, Err(Rejection::RunNotLive { .. })) {
             match gateway.accepted(delivery.call, outcome).await {
                 Ok(_) => reached.push(run),
@@ -55,6 +48,10 @@ pub(super) async fn to_runs(
     }
     if reached.is_empty() {
         return Ok(ignored(&format!("the group `{group}` has no live run")));
+    }
+    if of_delivery.is_some() {
+        // This command only stores the delivery's own key, so that a repetition reaches no later run.
+        gateway.propose(of_delivery, Command::AdvanceTime).await?;
     }
     let verb = if forward.signal.is_some() { "signalled" } else { "cancelled" };
     let ids: Vec<String> = reached.iter().map(RunId::to_string).collect();
