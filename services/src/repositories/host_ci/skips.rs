@@ -47,7 +47,9 @@ impl HostCi<'_> {
 pub(super) fn doubtful_skips(jobs: &[CommitStatus], runs: &[WorkflowRun]) -> Vec<Skip> {
     let mut found = Vec::<Skip>::new();
     for run in runs.iter().filter(|run| run.state != SentState::Green) {
-        let later: Vec<&WorkflowRun> = runs.iter().filter(|other| is_replaced_by(run, other)).collect();
+        // The run of another event relies on no job of this one, so only an `if` can have skipped a job there.
+        let later: Vec<&WorkflowRun> =
+            runs.iter().filter(|other| other.event == run.event && is_replaced_by(run, other)).collect();
         if !later.iter().any(|other| other.state == SentState::Green && counts(other, runs)) {
             continue;
         }
@@ -75,9 +77,18 @@ fn jobs_of<'a>(jobs: &'a [CommitStatus], runs: &[&WorkflowRun]) -> Vec<&'a Commi
 
 #[cfg(test)]
 mod tests {
-    use SentState::{Green, Pending, Red};
+    use SentState::{Cancelled, Green, Pending, Red};
 
     use super::{super::checks::tests::run, *};
+
+    #[test]
+    fn a_push_that_the_pull_request_has_cancelled_leaves_no_doubt() {
+        let job = |suite, name, state| CommitStatus { suite: Some(suite), ..CommitStatus::new(name, state) };
+        let skip = |suite| CommitStatus { is_skipped: true, ..job(suite, "deploy", Green) };
+        let runs = [run(1, "ci.yml", "push", Cancelled), run(2, "ci.yml", "pull_request", Green)];
+        let jobs = [job(1, "test", Cancelled), skip(1), job(2, "test", Green), skip(2)];
+        assert!(doubtful_skips(&jobs, &runs).is_empty());
+    }
 
     #[test]
     fn a_skip_is_doubtful_if_a_run_has_failed_and_none_has_executed_the_job() {
