@@ -76,7 +76,7 @@ def test_no_call_fails_from_the_previous_package_to_this_one_back_and_forward(ma
         worker.run("systemctl restart orc-worker")
 
     rules = status()["rules"]
-    with project.agent_waiting():
+    with project.agent_waiting(), project.job_waiting(), project.landing_waiting():
         for name, folder in [("upgrade", "."), ("way back", "./previous")]:
             with project.deploying(), load_without_failures(caller, orc, name):
                 move_nodes(folder)
@@ -92,7 +92,7 @@ def test_no_call_fails_from_the_previous_package_to_this_one_back_and_forward(ma
         move_worker(".")
     project.push()
     project.check_deployments()
-    print(f"{len(project.commits)} commits were deployed once each, and the agent continued")
+    print(f"{len(project.commits)} commits were deployed once each, and the agent, the job and the landing continued")
 
 
 @pytest.mark.skipif(not BEFORE, reason="BEFORE is not set")
