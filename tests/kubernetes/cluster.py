@@ -91,7 +91,8 @@ class Kubernetes:
         def call() -> Any:
             with request_api(self.folder, method, path, body) as response:
                 text = response.read().decode()
-            return json.loads(text) if "json" in response.headers["Content-Type"] else text
+            # The log of a container that has printed nothing yet has no content type.
+            return json.loads(text) if "json" in response.headers.get("Content-Type", "") else text
 
         return self.in_network(call)
 
