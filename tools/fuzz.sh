@@ -6,26 +6,26 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 seconds="${SECONDS_EACH:-60}"
-targets=("$@")
-[ ${#targets[@]} -gt 0 ] || targets=(expression cron frames message batch row cluster_key certificate workflow body credential
-  tracker_text host_workflow script_file job_log git_index delivery git_packets issue_links pod model_answer acp)
+# One line for each target, with its feature. Targets of one feature are neighbours, because they share a build.
+chosen=$(python3 - "$@" <<'END'
+import sys, tomllib
+with open("tests/fuzz/Cargo.toml", "rb") as manifest:
+    features = {target["name"]: target["required-features"][0] for target in tomllib.load(manifest)["bin"]}
+if unknown := set(sys.argv[1:]) - set(features):
+    sys.exit(f"error: there is no fuzz target {', '.join(sorted(unknown))}. Name one of: {', '.join(sorted(features))}")
+for name in sorted(sys.argv[1:] or features, key=features.get):
+    print(name, features[name])
+END
+)
 command -v cargo-fuzz >/dev/null || cargo install cargo-fuzz --locked
 # Lets the stable compiler accept cargo-fuzz's nightly flags. Coverage needs no other nightly feature.
 export RUSTC_BOOTSTRAP=1
-fuzz() {
-  case "$1" in
-    workflow | body | credential | tracker_text | host_workflow) feature=node ;;
-    script_file | job_log | git_index | delivery | git_packets | issue_links | pod | model_answer | acp) feature=outside ;;
-    *) feature=cluster ;;
-  esac
-  cargo fuzz run --fuzz-dir tests/fuzz --sanitizer none --features "$feature" "$@"
-}
 
-for target in "${targets[@]}"; do
+while read -r -u 3 target feature; do
   found="tests/fuzz/target/corpus/$target"
   mkdir -p "$found"
   # Inputs of a few hundred bytes can reach every branch. An input that takes 10 s counts as a hang.
-  fuzz "$target" "$found" "tests/fuzz/corpus/$target" -- -max_total_time="$seconds" -timeout=10 -rss_limit_mb=2048 -max_len=4096 \
-    -verbosity=0 -print_final_stats=1
+  cargo fuzz run --fuzz-dir tests/fuzz --sanitizer none --features "$feature" "$target" "$found" "tests/fuzz/corpus/$target" -- \
+    -max_total_time="$seconds" -timeout=10 -rss_limit_mb=2048 -max_len=4096 -verbosity=0 -print_final_stats=1
   echo "fuzz: $target: no crash in $seconds s, $(ls "$found" | wc -l) inputs that added coverage"
-done
+done 3<<<"$chosen"
