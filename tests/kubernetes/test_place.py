@@ -100,6 +100,22 @@ def test_the_files_of_another_user_stop_neither_git_nor_a_download(release: Rele
     passed(release, run_id)
 
 
+def test_a_step_with_a_user_changes_no_mode_of_another_step(release: Release) -> None:
+    pool.install(release)
+    release.kubectl(
+        "label", "namespace", release.jobs_namespace, "--overwrite", "pod-security.kubernetes.io/enforce=baseline"
+    )
+    run_id = pool.start(
+        release,
+        {"image": images.BUSYBOX, "run": "umask 077; touch key program; chmod 4755 program"},
+        as_user("1000:1000", "umask 077; touch own"),
+        as_user("root", "umask 077; touch of-root"),
+        {"image": images.BUSYBOX, "run": "echo modes $(stat -c %a key program own of-root); chmod 400 *"},
+        workspace=True,
+    )
+    assert "modes 600 4755 600 600" in passed(release, run_id)
+
+
 def test_needed_services_that_wait_for_each_other_become_ready(release: Release) -> None:
     pool.install(release)
 
@@ -135,6 +151,7 @@ def test_a_step_that_its_pod_cannot_serve_says_why(release: Release) -> None:
         ([step | {"services": {"db": never}}], ["SERVICE_FAILED", "exit code 1: not yet"]),
         ([chosen, step | {"image": "${{ steps.choose.outputs.image }}"}], ["NOT_IN_POD", images.BASH]),
         ([as_user("node", "true")], ["a number or `root`"]),
+        ([as_user(7, "true"), as_user(8, "true")], ["POOL_REFUSED", "the same `user`"]),
     ]
     runs = [(pool.start(release, *steps, workspace=True), words) for steps, words in cases]
     for run_id, words in runs:
@@ -173,8 +190,9 @@ def test_a_sealed_job_continues_in_another_pod_with_its_home_and_tmp(release: Re
     pool.install(release)
     steps = [
         {"id": "before", "run": "echo $HOSTNAME > pod; echo 1 > ~/home; echo 2 > /tmp/tmp; echo WORD=3 >> $ORC_ENV"},
-        as_user(1000, "touch own"),
+        as_user(1000, "umask 077; touch key; chmod +x source"),
         {"id": "pause", "approval": {"prompt": "Go on?"}},
+        as_user(1000, "echo mode $(stat -c '%a %u' key); chmod 400 key"),
         {"id": "after", "run": '[ "$(cat pod)" != $HOSTNAME ]; echo found $(cat ~/home /tmp/tmp) $WORD $(cat source)'},
     ]
     workflow = {"name": "CI", "defaults": {"retry": 1, "image": images.BUSYBOX}, "steps": steps}
@@ -186,7 +204,7 @@ def test_a_sealed_job_continues_in_another_pod_with_its_home_and_tmp(release: Re
         release.orc("approval", "approve", approval["id"])
         log = passed(release, approval["runId"])
     assert "found 1 2 3 4" in log and "Restored the folder from its seal" in log
-    assert "the files of the user 1000 now belong to the worker's user" in log
+    assert "mode 600 1000" in log
 
 
 def test_a_deleted_pod_finishes_its_job_with_its_services_and_its_failure_is_no_verdict(release: Release) -> None:

@@ -72,8 +72,6 @@ pub(super) struct Collected {
     /// The list for [`restore`].
     pub(super) attributes: Vec<u8>,
     pub(super) linked: Vec<LinkedName>,
-    /// A user whose files will return as the worker's.
-    pub(super) lost_owner: Option<u32>,
 }
 
 impl Collector {
@@ -82,7 +80,7 @@ impl Collector {
         Ok(Self {
             usual_users: [geteuid().as_raw(), private.uid()],
             usual_groups: [getegid().as_raw(), private.gid()],
-            // The files of a container return to the worker's user after each step. A pod can only open them to its group.
+            // The files of a container return to the worker's user after each step.
             counts_owners: geteuid().is_root() || temp_path_of(&folder.private).is_some(),
             paths: BTreeMap::new(),
             bytes: 0,
@@ -108,9 +106,6 @@ impl Collector {
             extended: extended_of(&path_through(found.parent, found.name))?,
         };
         let path = found.path.as_os_str().as_bytes();
-        if attributes.user.is_none() && !self.usual_users.contains(&stat.st_uid) {
-            self.collected.lost_owner.get_or_insert(stat.st_uid);
-        }
         if let Some(name) = LinkedName::of(found) {
             self.bytes += path.len() + size_of::<LinkedName>();
             self.collected.linked.push(name);

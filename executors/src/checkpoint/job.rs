@@ -82,9 +82,6 @@ pub(super) struct JobHead {
     /// Whether a list of hard links follows the details.
     #[serde(default)]
     has_hard_links: bool,
-    /// The user of a pod's container, whose files return as the worker's. Only root could give them back.
-    #[serde(default)]
-    lost_owner: Option<u32>,
 }
 
 /// What the archive of a folder does not hold.
@@ -117,12 +114,6 @@ impl JobHead {
         {
             warnings.push(moved("the job's temporary folder", old, &new, "`TMPDIR`"));
         }
-        warnings.extend(self.lost_owner.map(|user| {
-            format!(
-                "the files of the user {user} now belong to the worker's user. Other users can still write to them, but \
-                 cannot change their modes or times. A step that needs this must copy them first, or omit its `user`"
-            )
-        }));
         warnings
     }
 }
@@ -148,7 +139,7 @@ impl ListedJob {
     ) -> io::Result<Self> {
         let (mut areas, mut listings, mut tools) = (Vec::new(), Vec::new(), Vec::new());
         let (of_work, mut links) = (of_work.finish(&open_root(folder)?)?, HardLinks::default());
-        let (mut attributes, mut lost_owner) = (vec![of_work.attributes], of_work.lost_owner);
+        let mut attributes = vec![of_work.attributes];
         links.add(of_work.linked)?;
         for area in Area::OUTSIDE {
             let root = match area.open(folder, false) {
@@ -178,7 +169,6 @@ impl ListedJob {
                     Listing::filtered(root.try_clone()?, &patterns, is_cancelled, &mut observe, is_own)?;
                 let collected = collector.finish(&root)?;
                 attributes.push(collected.attributes);
-                lost_owner = lost_owner.or(collected.lost_owner);
                 for path in links.add(collected.linked)? {
                     listing.entries.remove(&path);
                 }
@@ -198,7 +188,6 @@ impl ListedJob {
             cache_count: caches.len(),
             detailed: [&[Area::Work][..], &areas[..]].concat(),
             has_hard_links: !links.list.is_empty(),
-            lost_owner,
             areas,
             marks: carried_marks(&folder.private)?,
         };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use orc_client::TaskError;
@@ -29,7 +29,6 @@ pub(super) struct Launcher {
     listener: UnixListener,
     /// The time of the container's latest start, and the number of its starts.
     starts: Mutex<([u8; 16], u32)>,
-    uid: OnceLock<u32>,
     /// Each running program holds this for reading, and a restart for writing.
     pub(super) usage: RwLock<()>,
     /// When the latest finished pull of the image began. Held during a pull, so that other steps can wait for it.
@@ -58,8 +57,8 @@ pub(super) struct Request {
 impl Launcher {
     pub(super) fn listen(volume: &Volume, name: &str, setting: &Container) -> io::Result<Self> {
         let listener = volume.listen(name)?;
-        let (starts, uid, usage, pulled_at) = Default::default();
-        Ok(Self { name: name.to_owned(), setting: setting.clone(), listener, starts, uid, usage, pulled_at })
+        let (starts, usage, pulled_at) = Default::default();
+        Ok(Self { name: name.to_owned(), setting: setting.clone(), listener, starts, usage, pulled_at })
     }
 
     /// Waits until the container runs.
@@ -86,7 +85,6 @@ impl Launcher {
         let pairs = variables.split('\0').filter_map(|variable| variable.split_once('='));
         let env = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         let uid = stream.peer_cred()?.uid();
-        self.uid.get_or_init(|| uid);
         Ok(Connection { uid, stream, env, start })
     }
 
@@ -101,11 +99,6 @@ impl Launcher {
     /// How many starts of the container the worker has seen.
     pub(super) fn start_count(&self) -> u32 {
         self.starts.lock().unwrap_or_else(PoisonError::into_inner).1
-    }
-
-    /// The container's user, while a program runs there.
-    pub(super) fn active_uid(&self) -> Option<u32> {
-        self.uid.get().copied().filter(|_| self.usage.try_write().is_err())
     }
 
     /// Whether the container still runs since its start of this number. The first connection may be older than the question.

@@ -14,7 +14,7 @@ use super::Pod;
 use super::files::SharedFiles;
 use super::launcher::{Connection, Launcher, Request};
 use super::reports::REPORT_INTERVAL;
-use super::users::{OtherUser, trust_repositories};
+use super::users::{needs_return, take_back, trust_repositories};
 use crate::container::{self, CONTAINER_FAILED, HOME, OUT_OF_MEMORY};
 use crate::exports::{DEFAULT_PATH, extend_path};
 use crate::job::ConfinedFolders;
@@ -50,13 +50,10 @@ impl Pod {
                 Err(TaskError::new(codes::TASK_TIMEOUT, "the step timed out while its containers started"))
             }
         }?;
-        let (start, user) = (connection.start, OtherUser::of(connection.uid));
+        let (start, returns_files) = (connection.start, needs_return(&setting.image, connection.uid)?);
         let mut request = request(place, &program, &connection)?;
-        if user.is_some() || self.0.plan.containers.values().any(|other| other.user.is_some()) {
+        if returns_files || self.0.plan.containers.values().any(|other| other.user.is_some()) {
             trust_repositories(place.folder, &mut request.env).map_err(no_folder)?;
-        }
-        if let Some(user) = user {
-            ctx.alive_while(user.lend(self.volume())).await.map_err(no_folder)?;
         }
         let files = SharedFiles::new(self.volume(), place.folder).map_err(no_folder)?;
         request
@@ -76,11 +73,11 @@ impl Pod {
             }
             RemoteEnd::Exited | RemoteEnd::Vanished => Some(self.explain_end(ctx, launcher, start).await),
         };
-        if let Some(user) = user {
+        if returns_files {
             if ctx.is_cancelled() && files.collect().is_ok() {
                 on_stop(Some(&finished));
             }
-            ctx.alive_while(user.take_back(ctx, launcher, &self.0.launchers, &files.seen_at)).await;
+            ctx.alive_while(take_back(ctx, launcher, &files.seen_at)).await;
         }
         files.collect().map_err(no_folder)?;
         if error.is_some() || finished.exit_code() != 0 {

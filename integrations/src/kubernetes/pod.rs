@@ -6,6 +6,7 @@
 mod template;
 #[cfg(test)]
 mod tests;
+mod user;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,7 +19,9 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use self::template::{STEP_CONTAINER, Template, merge};
+use self::user::run_as;
 
+const PREPARE_CONTAINER: &str = "prepare";
 pub(super) const WORKER_CONTAINER: &str = "worker";
 pub(super) const SCRIPT_PREFIX: &str = "script-";
 pub(super) const SERVICE_PREFIX: &str = "service-";
@@ -42,10 +45,6 @@ const SLOTS: u32 = 16;
 const PLAN_BYTES_MAX: usize = 120 * 1024;
 const INJECTED_VARIABLES_MAX: usize = 256;
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
-/// What package managers and `chown` need. The Pod Security level `baseline` allows these.
-const ROOT_CAPABILITIES: [&str; 6] = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "KILL", "SETGID", "SETUID"];
-/// `baseline` also allows these, which packages of rpm and the hooks of pacman need. A fork lacks them, as in a container.
-const TRUSTED_ROOT_CAPABILITIES: [&str; 3] = ["FSETID", "SETFCAP", "SYS_CHROOT"];
 
 /// What all pods of a pool have in common.
 #[derive(Clone, Debug, Default)]
@@ -157,6 +156,7 @@ pub(super) fn build(claim: &str, job: &ClaimedJob, settings: &PodSettings) -> Re
         pod["spec"]["hostAliases"] = json!([{ "ip": "127.0.0.1", "hostnames": hosts }]);
     }
     merge(&mut pod, &template.pod);
+    user::share(&mut pod["spec"], &plan)?;
     merge(&mut pod, &json!({ "metadata": { "annotations": { REVISION_ANNOTATION: settings.revision() } } }));
     Ok(Parts { pod, secret: builder.secret })
 }
@@ -255,6 +255,8 @@ impl Builder<'_> {
         let plan = self.secret_variable("plan", layout::PLAN_VARIABLE, plan);
         let mut base = restricted(&self.settings.image, false);
         base["command"] = json!(["orc"]);
+        // The image's folder is closed to other users.
+        base["workingDir"] = "/".into();
         base["volumeMounts"] = json!([{ "name": JOB_VOLUME, "mountPath": layout::VOLUME }]);
         base["env"] = json!([plan]);
         if self.template.worker.get("resources").is_none() {
@@ -264,7 +266,7 @@ impl Builder<'_> {
         for field in ["image", "imagePullPolicy", "resources", "securityContext"] {
             self.template.worker.get(field).inspect(|value| merge(&mut init, &json!({ field: value })));
         }
-        merge(&mut init, &json!({ "name": "prepare", "args": ["worker", "--pod=prepare"] }));
+        merge(&mut init, &json!({ "name": PREPARE_CONTAINER, "args": ["worker", "--pod=prepare"] }));
 
         let mut env = vec![
             json!({ "name": "ORC_ADDR", "value": escape(&self.settings.addresses) }),
@@ -432,28 +434,6 @@ fn restricted(image: &str, pull: bool) -> Value {
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "securityContext": { "allowPrivilegeEscalation": false, "capabilities": { "drop": ["ALL"] } },
     })
-}
-
-/// Kubernetes does not read the accounts of an image, so it needs numbers.
-fn run_as(user: &str, is_confined: bool) -> Result<Value, String> {
-    let id = |name: &str| {
-        let number = if name == "root" { Some(0) } else { name.parse::<i32>().ok().filter(|id| *id >= 0) };
-        number.ok_or_else(|| format!("a pod needs a number or `root` for `user`, such as 1000, not `{user}`"))
-    };
-    let (uid, gid) = user.split_once(':').map_or((user, None), |(uid, gid)| (uid, Some(gid)));
-    let mut context = json!({ "runAsUser": id(uid)? });
-    if id(uid)? == 0 {
-        let of_root =
-            json!({ "runAsNonRoot": false, "runAsGroup": 0, "capabilities": { "add": ROOT_CAPABILITIES } });
-        merge(&mut context, &of_root);
-        if !is_confined {
-            merge(&mut context, &json!({ "capabilities": { "add": TRUSTED_ROOT_CAPABILITIES } }));
-        }
-    }
-    if let Some(gid) = gid {
-        context["runAsGroup"] = id(gid)?.into();
-    }
-    Ok(context)
 }
 
 /// Kubernetes calls the entry point `command`, and the command `args`.

@@ -164,6 +164,29 @@ fn a_user_is_a_number_or_root() {
 }
 
 #[test]
+fn the_worker_and_all_scripts_except_those_of_root_have_one_user() {
+    let of_step = |uid: u32| json!({ "spec": { "containers": [{ "name": "step", "securityContext": { "runAsUser": uid } }] } });
+    let unset = json!({ "spec": { "securityContext": { "runAsUser": null, "runAsGroup": null } } });
+    // The init container, the worker, the named users, and a script without an image.
+    for (users, template, expected) in [
+        (vec!["root"], Value::Null, "10001:10001 10001:10001 0:0 10001:10001"),
+        (vec!["root", "7", "7:8"], Value::Null, "7:8 7:8 0:0 7:8 7:8 7:8"),
+        (vec![], of_step(5), "5:10001 5:10001 5:10001"),
+        (vec!["7"], of_step(5), "7:10001 7:10001 7:10001 7:10001"),
+        (vec!["7"], of_step(0), "7:10001 7:10001 7:10001 0:"),
+        (vec![], unset, ": : :"),
+    ] {
+        let containers = Vec::from_iter(users.iter().map(|user| json!({ "image": "a", "user": user })));
+        let spec = spec(json!({ "containers": containers, "hasPlainScript": true }), template);
+        let contexts =
+            ["initContainers", "containers"].map(|list| each(&spec[list], "securityContext")).concat();
+        let ids =
+            contexts.iter().map(|one| format!("{}:{}", text(&one["runAsUser"]), text(&one["runAsGroup"])));
+        assert_eq!(Vec::from_iter(ids).join(" "), expected);
+    }
+}
+
+#[test]
 fn a_server_whose_file_may_bind_low_ports_can_start() {
     let spec =
         spec(json!({ "hasPlainScript": true, "services": { "web": { "image": "web" } } }), Value::Null);
@@ -199,6 +222,7 @@ fn a_job_that_fits_no_pod_is_refused_with_the_reason() {
         (json!({ "services": { "a": service(json!({ "ready": "x".repeat(1 << 17) })) } }), "120 KiB"),
         (json!({ "containers": [{ "image": "a", "user": "node" }] }), "not `node`"),
         (json!({ "containers": [{ "image": "a", "user": "1:-1" }] }), "not `1:-1`"),
+        (json!({ "containers": [{ "image": "a", "user": 7 }, { "image": "a", "user": 8 }] }), "both 7 and 8"),
         (json!({ "containers": [{ "image": "a", "gpus": "all" }] }), "not `all`"),
         (json!({ "containers": [{ "image": "a", "gpus": "1" }], "isConfined": true }), "closed to forks"),
         (json!({ "containers": many }), "need 65 containers"),
