@@ -131,6 +131,8 @@ pub enum RuleChange {
     PoolsClaimJobs,
     /// A step counts as retried only if an attempt has failed, and not after a loss or a new start of its job.
     LossesAreNoRetries,
+    /// A retry is refused if it could repeat the effects of another retry of the same work.
+    RetriesAreLinked,
 }
 
 impl RuleChange {
@@ -170,6 +172,7 @@ impl RuleChange {
             | RuleChange::AbsentWorkersAreAwaited
             | RuleChange::PoolsClaimJobs
             | RuleChange::LossesAreNoRetries
+            | RuleChange::RetriesAreLinked
             | RuleChange::OutagesExpireNothing
             | RuleChange::RestoresSkipNumbers
             | RuleChange::SignalsAreKept

@@ -180,6 +180,8 @@ pub enum Rejection {
     JournalFull { key: Text },
     #[error("no claim admits this worker as {component}: a claim has one process, and ends with its job")]
     ClaimClosed { component: ComponentId },
+    #[error("run {run} is another retry of this work, and this retry could repeat its effects")]
+    OtherRetry { run: RunId },
 }
 
 /// The status change that the caller requested for a run.

@@ -1,6 +1,6 @@
 //! Parameters of commands: the run, task, component or workflow to create.
 
-use alloc::{boxed::Box, sync::Arc, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeSet, sync::Arc, vec::Vec};
 use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
@@ -93,6 +93,9 @@ pub struct CreateRun {
     pub mailbox: Option<Box<crate::Mailbox>>,
     /// The name and data of a signal for the new run, or for the live run with the same `dedupe` key.
     pub signal: Option<Box<(Text, Json)>>,
+    /// Set if [`State::retries_of`](crate::State::retries_of) must list this retry. The caller has checked the effects
+    /// of the given runs, so the command is rejected if one of them has a retry that is not among them.
+    pub checked_runs: Option<BTreeSet<RunId>>,
 }
 
 layout! {
@@ -108,6 +111,7 @@ layout! {
     9 since V6: lost_work;
     10 since V7: mailbox;
     11 since V7: signal;
+    12 since V7: checked_runs;
 }
 
 impl CreateRun {
@@ -138,6 +142,7 @@ impl CreateRun {
             lost_work: None,
             mailbox: None,
             signal: None,
+            checked_runs: None,
         }
     }
 }

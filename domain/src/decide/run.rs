@@ -50,6 +50,9 @@ pub(super) fn create(state: &State, create: &CreateRun) -> Decided {
             ))),
         };
     }
+    if let Some(run) = unchecked_retry(state, create) {
+        return Err(Rejection::OtherRetry { run });
+    }
     if let Some(WorkflowRef { name, version }) = &create.origin.workflow {
         workflow::may_start(state, name, *version)?;
     }
@@ -77,6 +80,11 @@ pub(super) fn create(state: &State, create: &CreateRun) -> Decided {
     events.extend(cancels);
     events.extend(holds);
     Ok(events)
+}
+
+fn unchecked_retry(state: &State, create: &CreateRun) -> Option<RunId> {
+    let checked = create.checked_runs.as_ref()?;
+    checked.iter().flat_map(|run| state.retries_of(*run)).copied().find(|retry| !checked.contains(retry))
 }
 
 /// Rejects a definition that needs newer rules than the cluster has agreed on.

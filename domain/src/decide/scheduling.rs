@@ -92,6 +92,7 @@ pub(super) fn due(state: &State, row: &Text) -> Vec<Event> {
         | SchedulerRow::LastTurns(..)
         | SchedulerRow::ReservedToken(_)
         | SchedulerRow::VersionGaps(_)
+        | SchedulerRow::Retries(..)
         | SchedulerRow::Newest(_) => {
             unreachable!("this kind of row has no deadline")
         }

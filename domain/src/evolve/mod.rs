@@ -33,6 +33,7 @@ mod message;
 mod question;
 pub(crate) mod repository;
 mod reservation;
+mod retries;
 mod rows;
 mod run;
 mod schedule;
@@ -75,6 +76,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
             following::open_inbox(state, create);
             mailbox::run_created(state, create);
             journal::run_created(state, create);
+            retries::run_created(state, create);
         }
         Event::RunStarted { run } => {
             run::started(state, *run);
@@ -204,6 +206,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event) {
         Event::RunsDeleted { runs, foreach_items } => {
             runs.iter().for_each(|run| state.runs.forget_archived(*run));
             runs.iter().for_each(|run| budget::run_deleted(state, *run));
+            runs.iter().for_each(|run| retries::run_deleted(state, *run));
             runs.iter().for_each(|run| artifact::release(state, run));
             foreach_items
                 .iter()

@@ -240,6 +240,8 @@ pub enum SchedulerRow {
     ReservedToken(Text),
     /// One for each restore from a backup, in ascending order.
     VersionGaps(Vec<crate::VersionGap>),
+    /// The retries of a run, oldest first. Exists until that run is deleted.
+    Retries(RunId, Vec<RunId>),
 }
 
 impl SchedulerRow {
@@ -256,6 +258,7 @@ impl SchedulerRow {
             SchedulerRow::Newest(holder) => NewestHolder::row_key(&holder.workflow, &holder.group),
             SchedulerRow::ReservedToken(name) => format!("e{name}").into(),
             SchedulerRow::VersionGaps(_) => "v".into(),
+            SchedulerRow::Retries(run, _) => format!("p{run}").into(),
             SchedulerRow::LastTurns(share, _) => {
                 format!("s{}{}", u8::from(share.is_of_forks), share.repo).into()
             }
@@ -272,6 +275,7 @@ impl SchedulerRow {
             | SchedulerRow::LastTurns(..)
             | SchedulerRow::ReservedToken(_)
             | SchedulerRow::VersionGaps(_)
+            | SchedulerRow::Retries(..)
             | SchedulerRow::Newest(_) => None,
         }
     }

@@ -69,6 +69,14 @@ impl State {
         }
     }
 
+    /// The retries of a run that were created with [`checked_runs`](crate::CreateRun::checked_runs), oldest first.
+    pub fn retries_of(&self, run: RunId) -> &[RunId] {
+        match self.scheduler.get(&SchedulerRow::Retries(run, Vec::new()).key()) {
+            Some(SchedulerRow::Retries(_, retries)) => retries,
+            _ => &[],
+        }
+    }
+
     pub fn action_limits(&self) -> &BTreeMap<ActionName, RateLimit> {
         &self.indexes.scheduler.action_limits
     }

@@ -35,6 +35,31 @@ fn ended_rows_are_deleted_from_the_archive() {
 }
 
 #[test]
+fn a_retry_is_rejected_unless_its_caller_has_checked_the_other_retries() {
+    let mut cluster = ended();
+    let retry_of = |earlier: u128, id: u128, checked: &[u128]| {
+        let definition = definition(1, vec![step("one", &[], does("a"))]);
+        Command::CreateRun(Box::new(CreateRun {
+            body: Some(definition.clone()),
+            earlier: Some(Earlier { run: run_id(earlier), how: Repeat::Retry }),
+            checked_runs: Some(checked.iter().map(|run| run_id(*run)).collect()),
+            ..CreateRun::new(run_id(id), definition.id)
+        }))
+    };
+    cluster.ok(retry_of(1, 3, &[1]));
+    cluster.ok(Command::CancelRun { run: run_id(3), reason: "enough".into() });
+    assert_eq!(cluster.refused(retry_of(1, 4, &[1])), Rejection::OtherRetry { run: run_id(3) });
+    cluster.ok(retry_of(3, 4, &[1, 3]));
+    assert_eq!(cluster.refused(retry_of(1, 5, &[1, 3])), Rejection::OtherRetry { run: run_id(4) });
+    cluster.ok(retry_of(1, 5, &[1, 3, 4]));
+    assert_eq!(cluster.state.retries_of(run_id(1)), [run_id(3), run_id(5)]);
+
+    store::Store::default().drain(&mut cluster.state);
+    cluster.ok(delete(&[1, 3], &[]));
+    assert!([1, 3].iter().all(|run| cluster.state.retries_of(run_id(*run)).is_empty()));
+}
+
+#[test]
 fn live_rows_cannot_be_deleted() {
     let mut cluster = ended();
     store::Store::default().drain(&mut cluster.state);

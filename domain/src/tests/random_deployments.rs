@@ -131,6 +131,7 @@ impl History {
             origin: old.origin.clone(),
             age: old.age.filter(|_| !is_forced),
             earlier: Some(Earlier { run: old.id, how: Repeat::Retry }),
+            checked_runs: is_forced.then(|| BTreeSet::from([old.id])),
             ..CreateRun::new(run_id(2 * number), old.definition)
         };
         let rank = if is_forced { number } else { self.ranks[&old.id] };

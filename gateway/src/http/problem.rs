@@ -314,6 +314,9 @@ impl From<Rejection> for Refusal {
                 .hint("one of the `approvers` has to decide. They name a signed-in person as `user:LOGIN`"),
             Rejection::Outdated { .. } => Refusal::new(codes::CONCURRENCY_CONFLICT, detail)
                 .hint("to go back to the older run on purpose, add `?force=true`"),
+            Rejection::OtherRetry { run } => Refusal::new(codes::INVALID_TRANSITION, detail).hint(format!(
+                "wait for {run}, and retry that run if it fails. `orc runs rerun` repeats steps on purpose"
+            )),
             Rejection::GroupBusy { run, .. } => Refusal::new(codes::CONCURRENCY_CONFLICT, detail).hint(
                 format!("wait for {run}, or let the workflow queue: `concurrency: {{ onConflict: queue }}`"),
             ),

@@ -100,7 +100,7 @@ impl Gateway {
     }
 }
 
-fn has_acted(def: &StepDef, step: &Step) -> bool {
+pub(super) fn has_acted(def: &StepDef, step: &Step) -> bool {
     (def.has_effects() && step.status == StepStatus::Completed)
         || step.journal.as_ref().is_some_and(|journal| journal.has_effects)
 }

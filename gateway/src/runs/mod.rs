@@ -8,6 +8,7 @@ mod effects;
 pub mod explain;
 pub mod family;
 pub mod manual;
+mod other_retries;
 pub mod paths;
 pub mod relatives;
 pub mod repeat;

@@ -156,10 +156,11 @@ impl Gateway {
                 Refusal::new(codes::INVALID_TRANSITION, format!("run {id} is completed: nothing failed"));
             return Err(refusal.hint(format!("to do it again: POST /api/v1/runs/{id}/rerun")));
         }
+        let mut create = again(&run, Repeat::Retry, self.cluster.rules());
         if failed_only {
+            create.checked_runs = self.check_other_retries(&run, &definition).await?;
             self.refuse_repeated_effects(&run, &definition).await?;
         }
-        let mut create = again(&run, Repeat::Retry, self.cluster.rules());
         progress::retry(&self.cluster, self.cluster.rules(), &run, &definition, failed_only, &mut create)
             .await?;
         Ok((create, definition))

@@ -276,7 +276,7 @@ impl Scheduler {
             SchedulerRow::ReservedToken(name) => {
                 set_member(&mut self.reserved_tokens, Some(name.clone()), is_in)
             }
-            SchedulerRow::VersionGaps(_) => {}
+            SchedulerRow::VersionGaps(_) | SchedulerRow::Retries(..) => {}
             SchedulerRow::Absence(disk, until) => {
                 set_value(&mut self.disks.absences, disk.clone(), is_in.then_some(*until));
                 self.disks.check(disk);

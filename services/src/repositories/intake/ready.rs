@@ -1,11 +1,11 @@
 //! Starts the runs of issues that nothing holds any more, by priority and then by age.
 
-use std::{cmp::Reverse, sync::Arc, time::Duration};
+use std::{cmp::Reverse, collections::BTreeSet, sync::Arc, time::Duration};
 
 use orc_actors::plan::{PlanError, progress};
 use orc_domain::{
     BlockerState, CreateRun, GitEvent, GitOrigin, IntakeCommand, PendingDelivery, Priority, Repeat,
-    RunStatus, State, Text, Timestamp, WorkHold, WorkItem,
+    RuleChange, RunStatus, State, Text, Timestamp, WorkHold, WorkItem,
 };
 use orc_internal::git_host::Issue;
 
@@ -203,6 +203,8 @@ impl Turn<'_> {
         let mut create = again(&run, Repeat::Retry, cluster.rules());
         (create.origin.by, create.priority) =
             (run.origin.by.clone(), ticket.priority.unwrap_or(run.priority));
+        // The item names the newest retry, so no other one needs a check.
+        create.checked_runs = cluster.rules().has(RuleChange::RetriesAreLinked).then(BTreeSet::new);
         match progress::retry(cluster, cluster.rules(), &run, &definition, true, &mut create).await {
             Ok(()) => Ok(Some(Box::new(CreateRun { body: Some(definition), ..create }))),
             Err(PlanError::Read(error)) => Err(error.into()),

@@ -1,0 +1,128 @@
+//! Keeps a retry from repeating the effects of another retry of the same work. A retry reuses only the results of its own
+//! run, so it knows nothing of what the others have done since.
+//!
+//! This module reads the other retries, and the rules reject the new run if one was left unchecked or has begun meanwhile.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use orc_actors::plan::{manual::was_undone, reuse::Start};
+use orc_api::codes;
+use orc_domain::{Definition, RuleChange, Run, RunId, RunStatus, StepDef, StepIx, StepKind, Text};
+use orc_workflow::definition::{is_function, is_handler};
+
+use super::effects::has_acted;
+use crate::{Gateway, http::problem::Refusal};
+
+const RETRIES_MAX: usize = 10_000;
+
+impl Gateway {
+    /// Returns the value for [`orc_domain::CreateRun::checked_runs`].
+    pub(super) async fn check_other_retries(
+        &self,
+        run: &Run,
+        definition: &Definition,
+    ) -> Result<Option<BTreeSet<RunId>>, Refusal> {
+        if !self.cluster.rules().has(RuleChange::RetriesAreLinked)
+            || !definition.all_steps().any(|step| may_act(step) || is_handler(step))
+        {
+            return Ok(None);
+        }
+        let mut is_exclusive = definition.all_steps().any(may_act) || has_journal(run);
+        let mut checked = self.with_retried_runs(run).await?;
+        let mut open = Vec::from_iter(checked.iter().copied());
+        let mut acted = None;
+        while let Some(id) = open.pop() {
+            for retry in self.retries_of(id).await? {
+                if checked.contains(&retry) {
+                    continue;
+                }
+                let Some(other) = self.cluster.find_run(retry).await? else { continue };
+                is_exclusive |= has_journal(&other);
+                // The rules reject the new run for a live one, unless they can return that one for its `dedupe` key.
+                if !other.status.is_terminal() && (is_exclusive || other.dedupe.is_some()) {
+                    continue;
+                }
+                if let Some(step) = self.own_effect(other.clone()).await? {
+                    acted = Some((other, step));
+                }
+                checked.insert(retry);
+                open.push(retry);
+            }
+            if checked.len() > RETRIES_MAX {
+                let detail = format!("this work was retried more than {RETRIES_MAX} times");
+                return Err(Refusal::new(codes::INVALID_TRANSITION, detail).hint("use `orc runs rerun`"));
+            }
+        }
+        match acted {
+            Some((other, step)) => Err(refusal(run, &other, &step)),
+            None if is_exclusive => Ok(Some(checked)),
+            None => Ok(Some(BTreeSet::new())),
+        }
+    }
+
+    async fn retries_of(&self, run: RunId) -> Result<Vec<RunId>, Refusal> {
+        Ok(self.cluster.reader().inspect(move |state| state.retries_of(run).to_vec()).await?)
+    }
+
+    /// The run, and the chain of runs that it continues.
+    async fn with_retried_runs(&self, run: &Run) -> Result<BTreeSet<RunId>, Refusal> {
+        let (mut chain, mut last, mut earlier) = (BTreeSet::from([run.id]), run.id, run.earlier);
+        while let Some(id) = earlier.map(|earlier| earlier.run).filter(|_| chain.len() <= RETRIES_MAX) {
+            if !self.retries_of(id).await?.contains(&last) {
+                break;
+            }
+            chain.insert(id);
+            (last, earlier) = (id, self.cluster.find_run(id).await?.and_then(|run| run.earlier));
+        }
+        Ok(chain)
+    }
+
+    /// A step with effects that `retry` has executed itself, at any depth, and has not rolled back.
+    async fn own_effect(&self, retry: Arc<Run>) -> Result<Option<Text>, Refusal> {
+        let since = retry.created_at;
+        let mut open = vec![retry];
+        while let Some(run) = open.pop() {
+            let definition = self.run_definition(&run).await?;
+            let steps = definition.block(run.block);
+            let undone = if was_undone(&run) { Start::retry(&run, steps).anew } else { BTreeSet::new() };
+            let acted = (0..=StepIx::MAX).zip(steps).zip(&run.steps).find(|((place, def), step)| {
+                step.started_at >= Some(since) && has_acted(def, step) && !undone.contains(place)
+            });
+            if let Some(((_, def), _)) = acted {
+                return Ok(Some(def.id.clone()));
+            }
+            for (child, role) in self.cluster.children_of(&run).await? {
+                if role.step().is_some_and(|step| !undone.contains(&step)) {
+                    open.extend(
+                        self.cluster.find_run(child).await?.filter(|child| child.created_at >= since),
+                    );
+                }
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// The steps of a called workflow are not known before it starts.
+fn may_act(step: &StepDef) -> bool {
+    step.has_effects()
+        || matches!(step.kind, StepKind::Workflow { .. })
+        || (is_handler(step) && is_function(step))
+}
+
+/// Only a journal tells some functions from other handlers, whose work may be repeated at any time.
+fn has_journal(run: &Run) -> bool {
+    run.steps.iter().any(|step| step.journals().next().is_some())
+}
+
+fn refusal(run: &Run, other: &Run, step: &str) -> Refusal {
+    let (id, other_id) = (run.id, other.id);
+    let detail = format!(
+        "run {other_id} is another retry of this work, and this retry would repeat the effects of its step `{step}`"
+    );
+    let hint = match other.status {
+        RunStatus::Completed => format!("that run has completed. To repeat its steps: `orc runs rerun {id}`"),
+        _ => format!("continue from there: `orc runs retry {other_id}`"),
+    };
+    Refusal::new(codes::INVALID_TRANSITION, detail).hint(hint)
+}
