@@ -92,7 +92,7 @@ impl Volume {
     }
 
     /// The folders in which scripts keep files.
-    fn folders(&self) -> [PathBuf; 3] {
+    pub(crate) fn folders(&self) -> [PathBuf; 3] {
         [layout::WORKSPACE, layout::HOME, layout::TEMP].map(|folder| self.path(folder))
     }
 
