@@ -3,14 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use orc_domain::{Blocker, BlockerState, GitOrigin, State, Text, WorkItem, WorkOutcome};
+use orc_domain::{Blocker, BlockerState, GitOrigin, State, Text, WorkItem};
 use orc_internal::git_host::{BlockingIssue, HostError, Issue};
 
 use super::turn::Turn;
 use crate::repositories::{
     RepositoryError, reference,
     restore::or_empty,
-    work::{issue_facts, plan_text},
+    work::{self, issue_facts, plan_text},
 };
 
 /// The open ones come first, so an issue with more blockers still waits for them all.
@@ -118,8 +118,7 @@ impl Turn<'_> {
             return Ok(Some(BlockerState::Dropped));
         };
         let items = if link.is_pull_request { Vec::new() } else { self.items_of(number).await? };
-        let landed = items.iter().filter(|item| item.outcome() == Some(WorkOutcome::Landed));
-        let mut commits: Vec<Text> = landed.flat_map(WorkItem::commits).cloned().collect();
+        let mut commits = work::landed_commits(&items);
         if commits.is_empty() && items.iter().any(|item| item.live_run().is_some()) {
             return Ok(Some(BlockerState::Ending));
         }

@@ -28,7 +28,7 @@ pub(super) mod steering;
 mod views;
 
 use orc_api::repo_actions::{LAND, PLAN};
-use orc_domain::{HostKind, IssueId, RepositorySettings, State, Text, WorkItem, WorkKey};
+use orc_domain::{HostKind, IssueId, RepositorySettings, State, Text, WorkItem, WorkKey, WorkOutcome};
 use orc_raft::error::ReadError;
 
 use crate::replica::Cluster;
@@ -51,6 +51,12 @@ pub(super) async fn items_of_issue(
     id: IssueId,
 ) -> Result<Vec<WorkItem>, ReadError> {
     cluster.inspect(move |state: &State| state.work_items_of_issue(&repo, &id).cloned().collect()).await
+}
+
+/// The commits that the landed rows of an issue have put on their target.
+pub(super) fn landed_commits(items: &[WorkItem]) -> Vec<Text> {
+    let landed = items.iter().filter(|item| item.outcome() == Some(WorkOutcome::Landed));
+    landed.flat_map(WorkItem::commits).cloned().collect()
 }
 
 /// These grants are the operator's consent to comments on issues, and to the commands in them.

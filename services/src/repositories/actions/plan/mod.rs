@@ -304,11 +304,9 @@ impl Planning<'_> {
     async fn is_resolved_otherwise(&self, number: u64, tip: &str) -> Result<bool, Failed> {
         let Action { hosts, remote, cluster, settings, .. } = self.action;
         let items = work::items_of_issue(cluster, self.item.key.repo.clone(), settings.issue(number)).await;
-        let items = items.map_err(unreadable)?;
-        let landed = items.iter().filter(|item| item.outcome() == Some(WorkOutcome::Landed));
-        let mut commits: Vec<String> = landed.flat_map(WorkItem::commits).map(ToString::to_string).collect();
+        let mut commits = work::landed_commits(&items.map_err(unreadable)?);
         if commits.is_empty() {
-            commits = or_empty(hosts.closing_commits(remote, number).await)?;
+            commits.extend(or_empty(hosts.closing_commits(remote, number).await)?.into_iter().map(Text::from));
         }
         for commit in &commits {
             if !or_empty(hosts.contains(remote, tip, commit).await)? {
