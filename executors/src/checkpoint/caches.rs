@@ -47,37 +47,60 @@ pub(super) struct OmittedCache {
     outdated: Vec<u8>,
 }
 
+/// The content of a note.
+struct Note {
+    origin: CacheOrigin,
+    times: Vec<u8>,
+    /// The stamp of each entry of the archive.
+    stamps: Vec<(u64, PathBuf)>,
+}
+
 impl CacheOrigin {
     /// Notes the entries of `selection`, which are those of the archive. `is_exact` tells whether one still equals it.
     pub(crate) fn note(
-        &self,
+        self,
         private: &Path,
-        times: &[u8],
+        times: Vec<u8>,
         selection: &Selection,
         is_exact: &dyn Fn(&Listed) -> bool,
     ) -> io::Result<()> {
-        self.note_with(private, times, selection, is_exact, &[])
+        Note { origin: self, times, stamps: stamps_in(selection, is_exact)? }.write(private)
+    }
+}
+
+impl Note {
+    fn write(&self, private: &Path) -> io::Result<()> {
+        let (origin, mut content) = (&self.origin, Vec::new());
+        write_section(&mut content, &serde_json::to_vec(origin)?)?;
+        write_section(&mut content, &self.times)?;
+        for (stamp, path) in &self.stamps {
+            content.extend(record(*stamp, path).into_iter().chain([0]));
+        }
+        let name = Sha256::digest(serde_json::to_vec(&(origin.area, &origin.base, &origin.patterns))?);
+        fs::create_dir_all(private.join(NOTES))?;
+        write_whole(&private.join(NOTES).join(hex::encode(name)), &content)
     }
 
-    fn note_with(
-        &self,
-        private: &Path,
-        times: &[u8],
-        selection: &Selection,
-        is_exact: &dyn Fn(&Listed) -> bool,
-        outdated: &[u8],
-    ) -> io::Result<()> {
-        let mut note = Vec::new();
-        write_section(&mut note, &serde_json::to_vec(self)?)?;
-        write_section(&mut note, times)?;
-        let mut add = |stamp: u64, path: &Path| note.extend(record(stamp, path).into_iter().chain([0]));
-        Listing::visit(selection, &mut |path, entry| {
-            add(if is_exact(entry) { stamp(entry) } else { 0 }, path)
-        })?;
-        entries(outdated).for_each(|path| add(0, as_path(path)));
-        let name = Sha256::digest(serde_json::to_vec(&(self.area, &self.base, &self.patterns))?);
-        fs::create_dir_all(private.join(NOTES))?;
-        write_whole(&private.join(NOTES).join(hex::encode(name)), &note)
+    /// Skips an unreadable note. Its cache is then stored like other files.
+    fn read_all(private: &Path) -> impl Iterator<Item = Self> {
+        let files =
+            fs::read_dir(private.join(NOTES)).into_iter().flatten().flatten().map(|entry| entry.path());
+        let files = BTreeSet::from_iter(files.filter(|path| path.extension().is_none()));
+        files.into_iter().filter_map(|file| Self::read(&file).ok())
+    }
+
+    fn read(file: &Path) -> io::Result<Self> {
+        let content = fs::read(file)?;
+        let mut records = content.as_slice();
+        let origin = serde_json::from_slice(&read_section(&mut records)?)?;
+        let (times, mut stamps) = (read_section(&mut records)?, Vec::new());
+        for record in entries(records) {
+            let (digits, path) = record.split_at_checked(STAMP_DIGITS).ok_or(io::ErrorKind::InvalidData)?;
+            let stamp =
+                u64::from_str_radix(&String::from_utf8_lossy(digits), 16).map_err(io::Error::other)?;
+            stamps.push((stamp, as_path(path).to_owned()));
+        }
+        Ok(Self { origin, times, stamps })
     }
 }
 
@@ -94,32 +117,18 @@ pub(super) struct CachedFiles {
 impl CachedFiles {
     /// Of caches with common entries, only the first counts.
     pub(super) fn read(private: &Path) -> Self {
-        let notes =
-            fs::read_dir(private.join(NOTES)).into_iter().flatten().flatten().map(|entry| entry.path());
         let mut all = Self::default();
-        for note in BTreeSet::from_iter(notes.filter(|path| path.extension().is_none())) {
-            // Without its note, a cache is stored like other files.
-            all.add(&note).ok();
+        for Note { origin, times, stamps } in Note::read_all(private) {
+            let mut own = HashMap::new();
+            for (stamp, path) in stamps {
+                own.insert((origin.area, origin.base.join(path)), (all.caches.len(), stamp));
+            }
+            if own.keys().all(|key| !all.unseen.contains_key(key)) {
+                all.unseen.extend(own);
+                all.caches.push((origin, times));
+            }
         }
         all
-    }
-
-    fn add(&mut self, note: &Path) -> io::Result<()> {
-        let content = fs::read(note)?;
-        let mut records = content.as_slice();
-        let origin: CacheOrigin = serde_json::from_slice(&read_section(&mut records)?)?;
-        let (times, mut own) = (read_section(&mut records)?, HashMap::new());
-        for record in entries(records) {
-            let (digits, path) = record.split_at_checked(STAMP_DIGITS).ok_or(io::ErrorKind::InvalidData)?;
-            let stamp =
-                u64::from_str_radix(&String::from_utf8_lossy(digits), 16).map_err(io::Error::other)?;
-            own.insert((origin.area, origin.base.join(as_path(path))), (self.caches.len(), stamp));
-        }
-        if own.keys().all(|key| !self.unseen.contains_key(key)) {
-            self.unseen.extend(own);
-            self.caches.push((origin, times));
-        }
-        Ok(())
     }
 
     /// Whether a cache supplies this entry of an area.
@@ -176,7 +185,9 @@ impl OmittedCache {
         let is_outdated = |path: &Path| outdated.contains(path.as_os_str().as_bytes());
         unpack_cache_without(BufReader::new(archive), target.try_clone()?, &cache, &is_outdated)?;
         let selection = Selection::new(target, &origin.patterns)?;
-        origin.note_with(&folder.private, &self.times, &selection, &|_| true, &self.outdated)
+        let mut stamps = stamps_in(&selection, &|_| true)?;
+        stamps.extend(entries(&self.outdated).map(|path| (0, as_path(path).to_owned())));
+        Note { origin: origin.clone(), times: self.times.clone(), stamps }.write(&folder.private)
     }
 }
 
@@ -185,21 +196,14 @@ pub(super) fn follow_links(private: &Path, changes: &[(Stat, Stat)]) -> io::Resu
     if changes.is_empty() {
         return Ok(());
     }
-    let digits = |stat| record(stamp(&Listed::of(EntryType::Regular, stat, UNIX_EPOCH)), Path::new(""));
-    let stamps = HashMap::<_, _>::from_iter(changes.iter().map(|(old, new)| (digits(old), digits(new))));
-    for note in Vec::from_iter(fs::read_dir(private.join(NOTES)).into_iter().flatten().flatten()) {
-        let mut content = fs::read(note.path())?;
-        let mut records = content.as_slice();
-        (0..2).try_for_each(|_| read_section(&mut records).map(drop))?;
-        let start = content.len() - records.len();
-        for old in
-            content[start..].split_mut(|byte| *byte == 0).filter_map(|record| record.get_mut(..STAMP_DIGITS))
-        {
-            if let Some(new) = stamps.get(&*old) {
-                old.copy_from_slice(new);
-            }
+    let stamp_of = |stat: &Stat| stamp(&Listed::of(EntryType::Regular, stat, UNIX_EPOCH));
+    let moves =
+        HashMap::<u64, u64>::from_iter(changes.iter().map(|(old, new)| (stamp_of(old), stamp_of(new))));
+    for mut note in Note::read_all(private) {
+        for (stamp, _) in &mut note.stamps {
+            *stamp = moves.get(&*stamp).copied().unwrap_or(*stamp);
         }
-        write_whole(&note.path(), &content)?;
+        note.write(private)?;
     }
     Ok(())
 }
@@ -219,6 +223,14 @@ pub(super) async fn forget_missing(ctx: &TaskCtx, private: &Path) -> Result<(), 
         }
     }
     Ok(())
+}
+
+fn stamps_in(selection: &Selection, is_exact: &dyn Fn(&Listed) -> bool) -> io::Result<Vec<(u64, PathBuf)>> {
+    let mut stamps = Vec::new();
+    Listing::visit(selection, &mut |path, entry| {
+        stamps.push((if is_exact(entry) { stamp(entry) } else { 0 }, path.to_owned()));
+    })?;
+    Ok(stamps)
 }
 
 /// Never 0, which marks an entry that differs from the archive.

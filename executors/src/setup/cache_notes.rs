@@ -53,7 +53,7 @@ impl Prepared<'_> {
             Agreement::Restored(before) => entry.kind.is_symlink() || entry.modified_at <= before,
             Agreement::Saved(began) => entry.changed_at + CLOCK_TICK_MAX < began,
         };
-        until_dropped(move |_| origin.note(&private, &times.unwrap_or_default(), &selection, &is_exact))
+        until_dropped(move |_| origin.note(&private, times.unwrap_or_default(), &selection, &is_exact))
             .await
             .ok();
     }
