@@ -67,45 +67,54 @@ impl HardLinks {
     }
 }
 
+/// A stored name, with its status before the first link is made.
+struct RestoredName {
+    stored: Vec<u8>,
+    before: Option<Stat>,
+}
+
 /// `roots` has the restored folders, in the order in which they were added. No step may be using them.
 /// Returns the status before and after for each name that existed.
 pub(super) fn restore(mut list: &[u8], roots: &[File]) -> io::Result<Vec<(Stat, Stat)>> {
-    let mut names = Vec::new();
-    while !list.is_empty() {
-        names.extend([read_section(&mut list)?, read_section(&mut list)?]);
-    }
-    let inspect = |stored: &Vec<u8>| {
+    let inspect = |stored: &[u8]| {
         let (parent, name) = open_parent(roots, stored).ok()?;
         statat(&parent, name, AtFlags::SYMLINK_NOFOLLOW).ok()
     };
-    let before = Vec::from_iter(names.iter().map(inspect));
-    for [first, further] in names.as_chunks().0 {
+    let mut pairs = Vec::new();
+    while !list.is_empty() {
+        let pair = [read_section(&mut list)?, read_section(&mut list)?];
+        pairs.push(pair.map(|stored| RestoredName { before: inspect(&stored), stored }));
+    }
+    for [first, further] in &pairs {
         link(roots, first, further).map_err(|error| {
             let message = format!(
                 "{} cannot become a hard link again: {error}. On each worker, put `--workspaces` and `TMPDIR` on one \
                  file system that has hard links",
-                as_path(further.get(1..).unwrap_or_default()).display()
+                as_path(further.stored.get(1..).unwrap_or_default()).display()
             );
             io::Error::new(error.kind(), message)
         })?;
     }
-    Ok(before.into_iter().zip(&names).filter_map(|(before, name)| before.zip(inspect(name))).collect())
+    let mut changes = Vec::new();
+    for pair in &pairs {
+        let after = inspect(&pair[0].stored);
+        changes.extend(pair.iter().filter_map(|name| name.before.zip(after)));
+    }
+    Ok(changes)
 }
 
-fn link(roots: &[File], first: &[u8], further: &[u8]) -> io::Result<()> {
-    let ((source, first), (parent, name)) = (open_parent(roots, first)?, open_parent(roots, further)?);
-    let inode = |folder: &File, name: &OsStr| {
-        statat(folder, name, AtFlags::SYMLINK_NOFOLLOW).map(|found| (found.st_dev, found.st_ino))
-    };
-    let present = inode(&parent, name).ok();
-    if present == Some(inode(&source, first)?) {
+fn link(roots: &[File], first: &RestoredName, further: &RestoredName) -> io::Result<()> {
+    let file = first.before.ok_or(io::ErrorKind::NotFound)?;
+    if further.before.is_some_and(|found| (found.st_dev, found.st_ino) == (file.st_dev, file.st_ino)) {
         return Ok(());
     }
+    let (source, first_name) = open_parent(roots, &first.stored)?;
+    let (parent, name) = open_parent(roots, &further.stored)?;
     keeping_mode_and_time(&parent, || {
-        if present.is_some() {
+        if further.before.is_some() {
             unlinkat(&parent, name, AtFlags::empty())?;
         }
-        Ok(linkat(&source, first, &parent, name, AtFlags::empty())?)
+        Ok(linkat(&source, first_name, &parent, name, AtFlags::empty())?)
     })
 }
 
