@@ -246,6 +246,14 @@ describe("a sealed job", { concurrency: 3 }, () => {
     assert.equal(...team.lines("times"));
   });
 
+  test("keeps the times of the commit's files, which a precompiled header records", async (t) => {
+    const team = await startTeam(t);
+    const report = { run: "echo $(stat -c '%n %y' a.h src/b.h) >>$OUTSIDE/times" };
+
+    await team.assertEnds(await moved(team, [report, ASK, report], { files: { "a.h": "1", "src/b.h": "2" } }), "completed");
+    assert.equal(...team.lines("times"));
+  });
+
   test("keeps the times of the folders in a cache that it has saved", async (t) => {
     const team = await startTeam(t);
     const report = "echo $(find deps -printf '%p %m %T@\\n' | sort) >>$OUTSIDE/times";

@@ -44,11 +44,19 @@ pub(crate) struct Origin {
     merge: Option<Vec<u8>>,
     /// The hash of the names and sizes of the commit's files.
     digest: String,
-    /// Restored files get this time, so that build tools see them as older than all later work.
+    /// The end of the checkout. Restored packs get this time, and so do the files of a checkpoint without `times`.
     time: SystemTime,
+    /// Tools such as clang reject their own earlier output if a source has another time.
+    #[serde(default)]
+    times: FileTimeRuns,
     /// The bits for reading and writing that the first worker's umask gave to the files. An older checkpoint has none.
     access: Option<u32>,
 }
+
+/// The modification times of the commit's files, in the order of their names. Each is in nanoseconds since 1970, and
+/// comes with the number of consecutive files that have it.
+#[derive(Default, Serialize, Deserialize)]
+struct FileTimeRuns(Vec<(u64, usize)>);
 
 /// The files that a checkpoint leaves out: those of `origin`, except the `outdated` paths.
 pub(super) struct Omitted {
@@ -69,6 +77,7 @@ pub(super) struct Stamps {
     records: File,
     digest: String,
     last_change: SystemTime,
+    times: FileTimeRuns,
     access: Option<u32>,
 }
 
@@ -80,14 +89,16 @@ impl Origin {
     }
 
     pub(super) fn new(order: Value, head: String) -> Self {
-        Self { order, head, merge: None, digest: String::new(), time: SystemTime::UNIX_EPOCH, access: None }
+        let (time, times) = (SystemTime::UNIX_EPOCH, FileTimeRuns::default());
+        Self { order, head, merge: None, digest: String::new(), time, times, access: None }
     }
 
     /// Stamps a checkout that no step has seen yet. `names` lists the commit's files.
     pub(crate) async fn stamp(mut self, root: &Path, private: &Path, names: &File) -> io::Result<()> {
         let (root, names, scratch) = (File::open(root)?, names.try_clone()?, private.to_owned());
         let listed = until_dropped(move |is_cancelled| {
-            let stamps = self.stamps_of(&root, &names, &scratch, is_cancelled)?;
+            let mut stamps = self.stamps_of(&root, &names, &scratch, is_cancelled)?;
+            self.times = std::mem::take(&mut stamps.times);
             (self.digest, self.time, self.access) =
                 (stamps.digest.clone(), stamps.last_change, stamps.access);
             Ok((self, stamps))
@@ -130,6 +141,7 @@ impl Origin {
     ) -> io::Result<Stamps> {
         let mut records = BufWriter::new(tempfile::tempfile_in(scratch)?);
         let (mut hash, mut last_change, mut access) = (Sha256::new(), SystemTime::UNIX_EPOCH, None);
+        let mut times = FileTimeRuns::default();
         self.for_each_file(root, names, |path, entry| {
             if is_cancelled() {
                 return Err(ErrorKind::BrokenPipe.into());
@@ -137,13 +149,14 @@ impl Origin {
             if !is_pack(path) {
                 hash.update(record(entry.bytes, path));
                 access = Some(entry.mode & 0o666);
+                times.push(entry.modified_at);
             }
             last_change = last_change.max(entry.changed_at);
             write_record(&mut records, stamp(path, entry), path)
         })?;
         let mut records = records.into_inner()?;
         records.rewind()?;
-        Ok(Stamps { records, digest: hex::encode(hash.finalize()), last_change, access })
+        Ok(Stamps { records, digest: hex::encode(hash.finalize()), last_change, times, access })
     }
 
     /// Visits the files of a fresh checkout that any later checkout has too.
@@ -177,6 +190,23 @@ impl Origin {
             .iter()
             .filter(|(_, entry)| entry.kind.is_file())
             .try_for_each(|(path, entry)| visit(path, entry))
+    }
+}
+
+impl FileTimeRuns {
+    fn push(&mut self, time: SystemTime) {
+        let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        let nanoseconds = u64::try_from(since.as_nanos()).unwrap_or(u64::MAX);
+        match self.0.last_mut() {
+            Some((last, count)) if *last == nanoseconds => *count += 1,
+            _ => self.0.push((nanoseconds, 1)),
+        }
+    }
+
+    fn of_each_file(&self) -> impl Iterator<Item = SystemTime> {
+        self.0.iter().flat_map(|&(nanoseconds, count)| {
+            std::iter::repeat_n(SystemTime::UNIX_EPOCH + Duration::from_nanos(nanoseconds), count)
+        })
     }
 }
 
@@ -240,14 +270,17 @@ impl Omitted {
         }
         let outdated: BTreeSet<&Path> = entries(&self.outdated).map(as_path).collect();
         let (has_own_packs, root) = (outdated.iter().any(|path| is_pack(path)), open_root(folder)?);
+        let mut times = self.origin.times.of_each_file();
         self.origin.for_each_file(&repeated, &checkout.names, |path, entry| {
+            // The packs come last.
+            let time = times.next().unwrap_or(self.origin.time);
             if outdated.contains(path) || (has_own_packs && is_pack(path)) {
                 return Ok(());
             }
             let (parent, name) = folder_and_name(path)?;
             let source = checkout.folder.path().join(path);
             let file = File::open(&source)?;
-            file.set_modified(self.origin.time)?;
+            file.set_modified(time)?;
             if let Some(access) = self.origin.access.filter(|_| !is_pack(path)) {
                 let executable = if entry.mode & 0o100 == 0 { 0 } else { (access & 0o444) >> 2 };
                 file.set_permissions(Permissions::from_mode((access & 0o666) | executable))?;

@@ -204,6 +204,25 @@ async fn the_files_of_the_commit_keep_their_modes_under_another_umask() {
 }
 
 #[tokio::test]
+async fn the_files_of_the_commit_keep_their_times() {
+    let (parent, mut store) = (tempfile::tempdir().unwrap(), Store::default());
+    let mut last = checked_out(parent.path(), json!({})).await;
+    shell(&last.root, "touch -d '2020-01-01 00:00:00.25' a/x b/x; touch -d 2020-01-02 large");
+    let names = crate::checkout::git::input(shell(&last.root, "git ls-files -z").as_bytes()).unwrap();
+    let origin = Origin::new(json!({}), shell(&last.root, "git rev-parse HEAD"));
+    origin.stamp(&last.root, &last.private, &names).await.unwrap();
+    shell(&last.root, "rm a/x");
+    let describe = "stat -c '%n %y' b/x large top";
+    let expected = shell(&last.root, describe);
+    for name in ["second", "third"] {
+        store.save(&last, true);
+        last = folder(parent.path(), name);
+        store.restore(&last, Some(repeated(parent.path()))).await.unwrap();
+        assert_eq!(shell(&last.root, describe), expected);
+    }
+}
+
+#[tokio::test]
 async fn a_folder_is_not_rebuilt_on_another_commit_or_by_an_older_worker() {
     let (parent, mut store) = (tempfile::tempdir().unwrap(), Store::default());
     store.save(&checked_out(parent.path(), json!({})).await, true);
