@@ -365,6 +365,28 @@ def test_a_retry_that_scouts_does_not_change_the_input_or_a_result_twice():
     assert run.result() == [["begun"], [1, 2]]
 
 
+# A result can be recorded.
+
+
+@pytest.mark.parametrize("result", [object(), "x" * 300_000], ids=["object", "large"])
+def test_a_retry_does_not_repeat_effects_whose_result_was_not_recorded(result):
+    payments = []
+
+    def pay():
+        payments.append(1)
+        return result
+
+    @function("tested")
+    async def tested(_, flow):
+        await flow.step("pay", pay, effects=True)
+
+    run = FunctionRun(tested)
+    run.retry()
+    with pytest.raises(StepError, match="pay#0, because it has had its effects"):
+        run.result()
+    assert payments == [1]
+
+
 # Only a crash interrupts a step with effects.
 
 

@@ -486,6 +486,28 @@ def test_a_secret_as_an_argument_passes_the_check_and_may_be_rotated(secured, na
         assert run.get().steps[0].output == len('Bearer first-"välue"')
 
 
+def test_ordinary_text_that_equals_a_secret_does_not_diverge(secured, name):
+    def version(count):
+        @function(name, retries=0)
+        async def deploy(_, flow):
+            for target in ("production-eu", "staging-area"):
+                await flow.step("deploy", lambda *_: 1, {"count": count, "target": target})
+            await flow.signal("go")
+
+        return deploy
+
+    steps = [{"id": "main", "action": name, "with": {"stage": "${{ secrets.STAGE }}"}}]
+    with OrchestratorSync(**secured.settings) as orc, Worker([version(1)], **secured.settings):
+        orc.request("PUT", "/secrets/STAGE", body={"value": "production"})
+        run = orc.runs.start({"name": name, "secrets": ["STAGE"], "steps": steps})
+        await_parking(orc, run, "go#0")
+        assert orc.runs.check_replay([version(1)]) == []
+        assert [found.key for found in orc.runs.check_replay([version(2)])] == ["deploy#0"]
+        orc.request("PUT", "/secrets/STAGE", body={"value": "staging-area"})
+        run.signal("go")
+        run.result(PATIENCE)
+
+
 def test_a_masked_value_as_an_argument_shows_in_no_digest_and_passes_the_check(orc, node, name, tmp_path):
     login = {"run": 'PIN=pin-$((4700+11)); echo "::add-mask::$PIN"; echo "pin=$PIN" >>"$ORC_OUTPUT"'}
 

@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::engine::{Engine, Exit, Place};
-use super::keys::{Keys, digest};
+use super::keys::{Keys, digest, has_digest};
 use super::misused;
 use super::replay::{Awaited, Waiter};
 use crate::wire::journal::{EntryKind, EntryState, HIDDEN_SECRET, JournalEntry, NewEntry, VALUE_BYTES_MAX};
@@ -130,8 +130,8 @@ impl Flow {
             let message = format!("the input of the call {name} must be an object");
             return Err(TaskError::permanent(codes::INVALID_PAYLOAD, message));
         }
-        let digest = digest(&input, self.ctx().secrets());
-        let mut entry = NewEntry::new(self.begin(name, None, &digest)?, EntryKind::Call, EntryState::Waiting);
+        let (key, digest) = self.begin_with(name, None, &input)?;
+        let mut entry = NewEntry::new(key, EntryKind::Call, EntryState::Waiting);
         (entry.name, entry.digest, entry.value) = (Some(name.to_owned()), digest, Some(input));
         self.wait(entry).await
     }
@@ -141,8 +141,8 @@ impl Flow {
     /// # Errors
     /// Returns an error if the cluster refuses the question, and the errors of [`Flow::sleep`].
     pub async fn ask(&mut self, question: &Question) -> Result<QuestionAnswer, TaskError> {
-        let digest = digest(&sendable("ask", json::raw(question))?, self.ctx().secrets());
-        let mut entry = NewEntry::new(self.begin("ask", None, &digest)?, EntryKind::Ask, EntryState::Waiting);
+        let (key, digest) = self.begin_with("ask", None, &sendable("ask", json::raw(question))?)?;
+        let mut entry = NewEntry::new(key, EntryKind::Ask, EntryState::Waiting);
         (entry.digest, entry.question) = (digest, Some(question.clone()));
         let entry = self.wait(entry).await?;
         self.result(entry).await
@@ -197,6 +197,20 @@ impl Flow {
         self.trace(Some((&key, digest)));
         self.open_call = Some(key.clone());
         Ok(key)
+    }
+
+    /// Begins a call with arguments, and returns its key and their digest. That is the recorded one if they fit it.
+    pub(super) fn begin_with(
+        &mut self,
+        name: &str,
+        explicit: Option<&str>,
+        arguments: &Raw,
+    ) -> Result<(String, String), TaskError> {
+        let own = digest(arguments, self.ctx().secrets());
+        let key = self.begin(name, explicit, &own)?;
+        let recorded = self.engine.replay.lock().recorded_digest(&key);
+        let fitting = recorded.filter(|recorded| *recorded != own && has_digest(arguments, recorded));
+        Ok((key, fitting.unwrap_or(own)))
     }
 
     /// Must be called when the branch has ended.

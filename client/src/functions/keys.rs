@@ -1,7 +1,6 @@
 //! The keys that identify a call in each execution, and the digests of its arguments.
 
 use std::borrow::Cow;
-use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::fmt::Write;
 
@@ -86,23 +85,81 @@ fn escape(name: &str) -> String {
     escaped
 }
 
-/// Hashes a value, whatever the order of the fields in its objects. The secrets are hidden first, so that the journal
-/// confirms no guess of them, and their rotation changes no digest.
+/// Hashes a value, whatever the order of the fields in its objects. Each scalar with a secret is left out, so that the
+/// journal confirms no guess of it. The digest then ends with the places of these scalars.
 pub(super) fn digest(value: &Raw, secrets: Option<&TaskSecrets>) -> String {
-    let mut text = Cow::Borrowed(value.get());
-    if let Some(mut value) = text.contains('{').then(|| serde_json::from_str::<Value>(&text).ok()).flatten() {
-        value.sort_all_objects();
-        text = value.to_string().into();
+    let (text, mut places) = (sorted(value), 0);
+    for (_, secret) in secrets.into_iter().flat_map(TaskSecrets::iter) {
+        let quoted = Value::from(secret).to_string();
+        let secret = &quoted[1..quoted.len() - 1];
+        if !secret.is_empty() && text.contains(secret) {
+            let found = pieces(&text).into_iter().filter(|(_, piece)| piece.contains(secret));
+            places = found.fold(places, |places, (bit, _)| places | bit);
+        }
     }
-    let mut quoted = Vec::from_iter(
-        secrets.into_iter().flat_map(TaskSecrets::iter).map(|(_, secret)| Value::from(secret).to_string()),
-    );
-    quoted.sort_by_key(|secret| Reverse(secret.len()));
-    for secret in quoted.iter().map(|secret| &secret[1..secret.len() - 1]).filter(|secret| !secret.is_empty())
-    {
-        text = text.replace(secret, HIDDEN_SECRET).into();
+    digest_without(&text, places)
+}
+
+/// Whether a value has a recorded digest. The secrets may have changed since, and a check does not know them.
+pub(super) fn has_digest(value: &Raw, recorded: &str) -> bool {
+    let places = recorded.split_once('-').and_then(|(_, places)| u64::from_str_radix(places, 16).ok());
+    digest_without(&sorted(value), places.unwrap_or(0)) == recorded
+}
+
+fn sorted(value: &Raw) -> Cow<'_, str> {
+    let text = value.get();
+    match text.contains('{').then(|| serde_json::from_str::<Value>(text).ok()).flatten() {
+        Some(mut value) => {
+            value.sort_all_objects();
+            Cow::Owned(value.to_string())
+        }
+        None => Cow::Borrowed(text),
     }
-    hex::encode(&Sha256::digest(&*text)[..DIGEST_BYTES])
+}
+
+fn digest_without(text: &str, places: u64) -> String {
+    if places == 0 {
+        return hex::encode(&Sha256::digest(text)[..DIGEST_BYTES]);
+    }
+    let rest: String = pieces(text)
+        .into_iter()
+        .map(|(bit, piece)| if places & bit == 0 { piece } else { HIDDEN_SECRET })
+        .collect();
+    format!("{}-{places:x}", digest_without(&rest, 0))
+}
+
+/// Splits JSON. Each text, key, number and literal has the bit of its place, and punctuation has none.
+fn pieces(mut rest: &str) -> Vec<(u64, &str)> {
+    let is_punctuation = |character: char| "[]{},:".contains(character) || character.is_whitespace();
+    let (mut pieces, mut next_bit) = (Vec::new(), 1_u64);
+    while let Some(first) = rest.chars().next() {
+        let length = match first {
+            '"' => quoted_length(rest),
+            _ if is_punctuation(first) => first.len_utf8(),
+            _ => rest.find(is_punctuation).unwrap_or(rest.len()),
+        };
+        let (piece, after) = rest.split_at(length);
+        if is_punctuation(first) {
+            pieces.push((0, piece));
+        } else {
+            pieces.push((next_bit, piece));
+            next_bit = next_bit.rotate_left(1);
+        }
+        rest = after;
+    }
+    pieces
+}
+
+/// The bytes of the JSON string with which `text` begins.
+fn quoted_length(text: &str) -> usize {
+    let mut is_escaped = false;
+    for (place, byte) in text.bytes().enumerate().skip(1) {
+        if byte == b'"' && !is_escaped {
+            return place + 1;
+        }
+        is_escaped = byte == b'\\' && !is_escaped;
+    }
+    text.len()
 }
 
 #[cfg(test)]
@@ -131,10 +188,20 @@ mod tests {
         let mut secrets = TaskSecrets::default();
         secrets.insert("A", "pass");
         secrets.insert("B", "pass\"word");
-        let of = |text: &str, secrets| digest(&serde_json::from_str(text).unwrap(), secrets);
-        assert_eq!(
-            of(r#"["Bearer pass\"word",{"a":"pass"}]"#, Some(&secrets)),
-            of(r#"["Bearer ***",{"a":"***"}]"#, None)
-        );
+        let raw = |text: &str| serde_json::from_str::<Raw>(text).unwrap();
+        let recorded = digest(&raw(r#"["Bearer pass\"word",{"a":"pass"},7]"#), Some(&secrets));
+        assert_eq!(recorded, format!("{}-5", digest_without(r#"[***,{"a":***},7]"#, 0)));
+        assert!(has_digest(&raw(r#"["Bearer ***",{"a":"other"},7]"#), &recorded));
+        assert!(!has_digest(&raw(r#"["Bearer ***",{"a":"other"},8]"#), &recorded));
+    }
+
+    #[test]
+    fn ordinary_text_that_equals_a_secret_fits_without_that_secret() {
+        let mut secrets = TaskSecrets::default();
+        secrets.insert("STAGE", "production");
+        let value = serde_json::from_str::<Raw>(r#"["production-eu",7]"#).unwrap();
+        for known in [Some(&secrets), None] {
+            assert!(has_digest(&value, &digest(&value, known)));
+        }
     }
 }

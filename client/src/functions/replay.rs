@@ -198,6 +198,10 @@ impl Replay {
             .inspect(|entry| self.unreached.reach(entry))
     }
 
+    pub(super) fn recorded_digest(&self, key: &str) -> Option<String> {
+        self.entries.get(key).map(|entry| entry.digest.clone())
+    }
+
     pub(super) fn take(&mut self, key: &str) -> Option<JournalEntry> {
         self.entries.remove(key)
     }
@@ -227,12 +231,14 @@ impl Replay {
         let same = self.kept_failures.iter().find(|(_, kept)| *kept == error);
         // The function has replaced the failure with an error of its own, unless this run has got further.
         let replaced = self.kept_failures.last().filter(|_| !self.has_advanced && !error.is_parked());
-        if let Some((key, _)) = same.or(replaced) {
-            error.message = format!(
-                "{}. The retry has not repeated {key}, because the function has recorded further steps after \
-                 that failure: use `orc runs rerun`, which begins with an empty journal",
-                error.message
-            );
+        if let Some((key, kept)) = same.or(replaced) {
+            let reason = if self.earlier.has_lost_result(key, &kept.code) {
+                "it has had its effects: let the function catch this error, and retry again"
+            } else {
+                "the function has recorded further steps after that failure: use `orc runs rerun`, which begins \
+                 with an empty journal"
+            };
+            error.message = format!("{}. The retry has not repeated {key}, because {reason}", error.message);
         }
         error
     }

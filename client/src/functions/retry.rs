@@ -1,9 +1,11 @@
 //! Decides which entries of an earlier run count in its retry. A retry repeats the failure that has ended the function,
-//! but no failure that the function has handled with further recorded work.
+//! but no failure that the function has handled with further recorded work, and no step that has had its effects.
 
 use std::collections::{HashMap, HashSet};
 
+use super::RESULT_TOO_LARGE;
 use super::keys::{forks_above, levels};
+use crate::wire::codes;
 use crate::wire::journal::{EntryKind, EntryState, JournalEntry};
 
 #[derive(Default)]
@@ -18,6 +20,8 @@ pub(super) struct EarlierWork {
     signalled: HashMap<String, HashSet<String>>,
     /// The numbers of the races that a cancel has decided.
     cancelled_races: HashSet<u32>,
+    /// The keys of the steps with effects.
+    started: HashSet<String>,
 }
 
 /// The two calls of a branch in or below which an entry has the highest `begunAfter`, highest first. Two are enough to
@@ -46,6 +50,9 @@ impl EarlierWork {
                 branches.entry(fork.to_owned()).or_default().insert(position.to_owned());
             }
         }
+        if entry.state == EntryState::Started {
+            self.started.insert(entry.key.clone());
+        }
         for (branch, segment) in levels(&entry.key) {
             self.latest.entry(branch.to_owned()).or_default().add(segment, entry.begun_after);
         }
@@ -72,11 +79,17 @@ impl EarlierWork {
     /// Whether the call with this last entry is done again.
     pub(super) fn repeats(&self, last: &JournalEntry) -> bool {
         last.earlier
+            && last.error.as_ref().is_none_or(|error| !self.has_lost_result(&last.key, &error.code))
             && match last.state {
                 EntryState::Waiting => true,
                 EntryState::Failed | EntryState::Cancelled => !self.has_dependent(last),
                 _ => self.cancelled_races.contains(&last.number) && !self.has_dependent(last),
             }
+    }
+
+    /// Whether a step has had its effects, and has failed only because its result could not be recorded.
+    pub(super) fn has_lost_result(&self, key: &str, code: &str) -> bool {
+        self.started.contains(key) && matches!(code, codes::INVALID_OUTPUT | RESULT_TOO_LARGE)
     }
 
     fn has_dependent(&self, failure: &JournalEntry) -> bool {

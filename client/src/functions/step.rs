@@ -11,7 +11,6 @@ use serde::de::DeserializeOwned;
 
 use super::engine::Exit;
 use super::flow::{Care, Encoded, OnDrop, arguments, too_large};
-use super::keys::digest;
 use super::{Flow, RESULT_TOO_LARGE};
 use crate::wire::journal::{EntryKind, EntryState, JournalEntry, NewEntry};
 use crate::wire::{Ending, Raw, codes};
@@ -129,8 +128,8 @@ impl<'a> Plan<'a> {
 
     async fn run(mut self, flow: &mut Flow) -> Result<JournalEntry, TaskError> {
         let encoded = std::mem::replace(&mut self.arguments, Ok(Raw::default()));
-        let digest = digest(&arguments(self.name, encoded)?, flow.ctx().secrets());
-        let key = flow.begin(self.name, self.key.as_deref(), &digest)?;
+        let (key, digest) =
+            flow.begin_with(self.name, self.key.as_deref(), &arguments(self.name, encoded)?)?;
         let mut entry = NewEntry::new(key, EntryKind::Step, EntryState::Started);
         entry.digest = digest;
         let care = match (self.has_effects, self.ignores_cancel) {

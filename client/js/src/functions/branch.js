@@ -2,6 +2,7 @@
 
 import { sleep } from '../time.js';
 import { nextTurn } from '../worker/turns.js';
+import { hasDigest } from './digest.js';
 import { KEY_BYTES_MAX } from './entries.js';
 import { prefixOf, segmentOf } from './keys.js';
 import { copied, exceeds, finalError, misuse, StepError } from './values.js';
@@ -21,6 +22,7 @@ export const DOUBTS = { interval: 50, looksMax: 100 };
  * @property {EntryKind | 'fork'} kind A fork of `all` or `map` has no entry.
  * @property {string} [key] The explicit key.
  * @property {string} [digest]
+ * @property {unknown} [content] The value from which the digest was made.
  * @property {boolean} [hasEffects]
  * @property {boolean} [ignoresStop] The call also happens in a function that has yet to throw its cancellation.
  */
@@ -309,8 +311,7 @@ export class Branch {
     if (!entry) return;
     if (entry.kind !== call.kind)
       this.diverge(key, `was recorded as a ${entry.kind}, but is now a ${call.kind}`);
-    else if ((entry.digest ?? '') !== (call.digest ?? '') && entry.digest !== HIDDEN_DIGEST)
-      this.diverge(key, 'was recorded with other arguments');
+    else if (!fits(call, entry.digest)) this.diverge(key, 'was recorded with other arguments');
   }
 
   /**
@@ -394,6 +395,16 @@ export class Branch {
       reason ?? finalError('CANCELLED', 'the result of this branch is no longer needed'),
     );
   }
+}
+
+/**
+ * @param {Call} call
+ * @param {string} [recorded]
+ */
+function fits({ digest = '', content }, recorded = '') {
+  return (
+    [digest, HIDDEN_DIGEST].includes(recorded) || (content !== undefined && hasDigest(content, recorded))
+  );
 }
 
 /**

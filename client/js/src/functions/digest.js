@@ -4,19 +4,56 @@
 const PRIMES = primes(64);
 const INITIAL_STATE = Int32Array.from(PRIMES.slice(0, 8), (prime) => fractionOfRoot(prime, 2n));
 const ROUND_CONSTANTS = Int32Array.from(PRIMES, (prime) => fractionOfRoot(prime, 3n));
+/** The texts, keys, numbers and literals in JSON. */
+const SCALARS = /"[^"\\]*(?:\\.[^"\\]*)*"|[\w.+-]+/g;
 const encoder = new TextEncoder();
 const schedule = new Int32Array(64);
 
 /**
- * The first 128 bits of the SHA-256 of a value's JSON with sorted keys, in hexadecimal. The secrets are hidden first,
- * so that the journal confirms no guess of them, and their rotation changes no digest.
+ * The first 128 bits of the SHA-256 of a value's JSON with sorted keys, in hexadecimal. Each scalar with a secret is left
+ * out, so that the journal confirms no guess of it. The digest then ends with the places of these scalars.
  * @param {unknown} value A result of `JSON.parse`.
  * @param {readonly string[]} [secrets]
  */
 export function digestOf(value, secrets = []) {
-  let json = sortedJson(value);
-  for (const secret of secrets.filter(Boolean).sort((a, b) => b.length - a.length))
-    json = json.replaceAll(JSON.stringify(secret).slice(1, -1), '***');
+  const json = sortedJson(value);
+  const found = secrets
+    .map((secret) => JSON.stringify(secret).slice(1, -1))
+    .filter((secret) => secret && json.includes(secret));
+  let places = 0n;
+  for (const [index, scalar] of ((found.length > 0 && json.match(SCALARS)) || []).entries())
+    if (found.some((secret) => scalar.includes(secret))) places |= bitOf(index);
+  return digestWithout(json, places);
+}
+
+/**
+ * Whether a value has a recorded digest. The secrets may have changed since, and a check does not know them.
+ * @param {unknown} value
+ * @param {string} recorded
+ */
+export function hasDigest(value, recorded) {
+  const [, places = '0'] = /-([\da-f]+)$/.exec(recorded) ?? [];
+  return digestWithout(sortedJson(value), BigInt(`0x${places}`)) === recorded;
+}
+
+/**
+ * @param {string} json
+ * @param {bigint} places
+ */
+function digestWithout(json, places) {
+  if (!places) return hashOf(json);
+  let index = 0;
+  const rest = json.replace(SCALARS, (scalar) => (places & bitOf(index++) ? '***' : scalar));
+  return `${hashOf(rest)}-${places.toString(16)}`;
+}
+
+/** @param {number} index */
+function bitOf(index) {
+  return 1n << BigInt(index % 64);
+}
+
+/** @param {string} json */
+function hashOf(json) {
   const text = encoder.encode(json);
   const padded = new Uint8Array(Math.ceil((text.length + 9) / 64) * 64);
   padded.set(text);

@@ -282,9 +282,11 @@ export class Execution {
     if (!error || Object.values(noVerdictOf(error)).some(Boolean)) return thrown;
     const { code, retryable } = error;
     const isKept = error instanceof StepError && this.keptFailures.includes(error.key);
-    const key = isKept ? error.key : this.keptFailures.at(-1);
-    const reason = `The retry has not repeated ${key}, because the function has recorded further steps after that failure`;
-    const message = `${error.message}. ${reason}: use \`orc runs rerun\`, which begins with an empty journal`;
+    const key = isKept ? error.key : /** @type {string} */ (this.keptFailures.at(-1));
+    const reason = this.journal.hasLostResult(key)
+      ? 'it has had its effects: let the function catch this error, and retry again'
+      : 'the function has recorded further steps after that failure: use `orc runs rerun`, which begins with an empty journal';
+    const message = `${error.message}. The retry has not repeated ${key}, because ${reason}`;
     if (isKept) return new StepError(error.key, { code, message });
     // The function has replaced the failure with an error of its own, unless this run has got further.
     const isReplaced = this.journal.lastEntries().every(({ earlier }) => earlier);

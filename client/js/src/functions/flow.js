@@ -219,7 +219,7 @@ export class Flow {
     const value = throughJson(input, `the input of the call ${name}`, { isStored: true });
     if (kindOf(value) !== 'Object') throw misuse(`the input of the call ${name} must be an object`);
     const digest = digestOf(value, this.#branch.execution.host.secrets);
-    const entry = await this.#branch.record({ name, kind: 'call', key, digest }, (write) =>
+    const entry = await this.#branch.record({ name, kind: 'call', key, digest, content: value }, (write) =>
       write({ state: 'waiting', name, value }),
     );
     return entry.value ?? null;
@@ -237,9 +237,9 @@ export class Flow {
     // As with a sleep, another time does not make the recorded result wrong.
     const { key, timeout, ...content } = asked;
     if (timeout !== undefined) asked.timeout = millisOf(timeout, 'the timeout of the question');
-    const entry = await this.#branch.record(
-      { name: 'ask', kind: 'ask', key, digest: digestOf(content, this.#branch.execution.host.secrets) },
-      (write) => write({ state: 'waiting', question: asked }),
+    const digest = digestOf(content, this.#branch.execution.host.secrets);
+    const entry = await this.#branch.record({ name: 'ask', kind: 'ask', key, digest, content }, (write) =>
+      write({ state: 'waiting', question: asked }),
     );
     return { timedOut: false, ...entry.value };
   }

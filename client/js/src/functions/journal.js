@@ -21,6 +21,7 @@ import { bytesOf, finalError } from './values.js';
 
 /** Leaves room for the other fields of a write. */
 const BATCH_BYTES_MAX = WRITE_BYTES_MAX - 128 * 1024;
+const LOST_RESULTS = ['INVALID_OUTPUT', 'RESULT_TOO_LARGE'];
 
 export class Journal {
   /** The number of the last entry that was read. */
@@ -66,7 +67,17 @@ export class Journal {
     this.inherited = this.seen;
     const isRepeated = repeatedAfterRetry(earlier);
     for (const entry of earlier)
-      if (this.last(entry.key) === entry && isRepeated(entry)) this.#lastByKey.delete(entry.key);
+      if (this.last(entry.key) === entry && isRepeated(entry) && !this.hasLostResult(entry.key))
+        this.#lastByKey.delete(entry.key);
+  }
+
+  /**
+   * Whether a step has had its effects, and has failed only because its result could not be recorded.
+   * @param {string} key
+   */
+  hasLostResult(key) {
+    const { kind, error } = this.last(key) ?? {};
+    return kind === 'step' && this.begun.has(key) && LOST_RESULTS.includes(error?.code ?? '');
   }
 
   /** Whether a write is due or in flight. */

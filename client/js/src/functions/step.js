@@ -31,13 +31,13 @@ export async function runStep(branch, { name, work, args }, options) {
     throw misuse(`the step ${name} needs a function, as in \`flow.step(name, send, [user])\``);
   const policy = policyOf(name, options);
   const { secrets } = branch.execution.host;
-  const digest =
-    args.length > 0 ? digestOf(throughJson(args, `the list of arguments of ${name}`), secrets) : undefined;
+  const content = args.length > 0 ? throughJson(args, `the list of arguments of ${name}`) : undefined;
   const call = /** @type {const} */ ({
     name,
     kind: 'step',
     key: options.key,
-    digest,
+    digest: content && digestOf(content, secrets),
+    content,
     hasEffects: options.effects,
   });
   const entry = await branch.record(call, async (write, key) => {

@@ -45,6 +45,21 @@ async fn a_retry_repeats_only_the_step_that_ended_the_function() {
 }
 
 #[tokio::test]
+async fn a_retry_does_not_repeat_effects_whose_result_was_not_recorded() {
+    let done = Done::default();
+    let steps = done.clone();
+    let function = Function::new("f", async move |flow: &mut Flow, (): ()| {
+        let pay = async |name| steps.add(name).await.map(|_| "x".repeat(300_000));
+        Ok(flow.step("pay", "pay", pay).effects().await?.len())
+    });
+    let mut run = function.test(&());
+    assert_eq!(run.result().await.unwrap_err().code, "RESULT_TOO_LARGE");
+    run.retry();
+    assert!(run.result().await.unwrap_err().message.contains("it has had its effects"));
+    assert_eq!(done.list(), "pay");
+}
+
+#[tokio::test]
 async fn a_timeout_differs_from_a_signal_without_data() {
     let function = Function::new("f", async |flow: &mut Flow, (): ()| {
         let first = flow.signal_within::<Value>("s", HOUR).await?;

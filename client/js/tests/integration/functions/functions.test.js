@@ -155,6 +155,51 @@ describe('functions on a node', BOUNDED, () => {
     assert.deepEqual((await orc.runs.get(runId)).steps[0].output, { length: 20 });
   });
 
+  it('ordinary text that equals a secret does not diverge', async (t) => {
+    const version = (count) =>
+      defineFunction('stages', async (_, flow) => {
+        for (const target of ['production-eu', 'staging-area'])
+          await flow.step('deploy', one, [{ count, target }]);
+        await flow.signal('go');
+      });
+    const rotate = (value) => orc.request('PUT', '/secrets/STAGE', { body: { value } });
+    await rotate('production');
+    await serve(t, version(1));
+    const steps = [{ id: 'main', action: 'stages', with: { stage: expression('secrets.STAGE') } }];
+    const runId = await orc.runs.start({ name: 'stages', secrets: ['STAGE'], steps });
+    await reaches(runId, 'go#0 waiting');
+    assert.deepEqual((await checkFunctions(orc, [version(1)])).problems, []);
+    assert.equal((await checkFunctions(orc, [version(2)])).problems[0].key, 'deploy#0');
+    await rotate('staging-area');
+    await orc.runs.signal(runId, 'go');
+    await outputsOf(runId);
+  });
+
+  it('a second retry of a run does not repeat the effects of the first', async (t) => {
+    const broken = new Set(['check', 'mail']);
+    const work = (name) => {
+      if (broken.has(name)) throw new TaskError('DOWN', name, { retryable: false });
+    };
+    const charge = t.mock.fn(one);
+    const order = defineFunction('retried-twice', async (_, flow) => {
+      await flow.step('check', work, ['check']);
+      await flow.step('charge', charge, { effects: true });
+      await flow.step('mail', work, ['mail']);
+    });
+    await serve(t, order);
+    const ended = async (id) => (await orc.runs.wait(id, { timeout: 120_000 })).id;
+    const retry = async (id) => ended((await orc.request('POST', `/runs/${id}/retry`, { body: {} })).runId);
+    const first = await ended(await start(order));
+    const harmless = await retry(first);
+    broken.delete('check');
+    const charged = await retry(first);
+    broken.delete('mail');
+    for (const id of [first, harmless])
+      await assert.rejects(retry(id), { code: 'INVALID_TRANSITION', message: new RegExp(charged) });
+    await outputsOf(await retry(charged));
+    assert.equal(charge.mock.callCount(), 1);
+  });
+
   it('`orc runs retry` repeats only the failed step', async (t) => {
     const ran = [];
     const work = (name) => {

@@ -193,6 +193,25 @@ describe('only a crash interrupts a step with effects', BOUNDED, () => {
   });
 });
 
+describe('a retry does not repeat effects whose result was not recorded', BOUNDED, () => {
+  for (const [code, result] of [
+    ['INVALID_OUTPUT', new Response('paid')],
+    ['RESULT_TOO_LARGE', 'x'.repeat(300_000)],
+  ]) {
+    it(code, async (t) => {
+      const pay = t.mock.fn(() => result);
+      const body = (_, flow) => flow.step('pay', pay, { effects: true });
+      const test = testOf(body);
+      await assert.rejects(test.result(), { code });
+      test.retry();
+      await assert.rejects(test.result(), { code, message: /pay#0, because it has had its effects/ });
+      test.deploy(defineFunction('test', (input, flow) => body(input, flow).catch(() => 'paid')));
+      test.retry();
+      assert.deepEqual([await test.result(), pay.mock.callCount()], ['paid', 1]);
+    });
+  }
+});
+
 describe('a function may change the values that it gets', BOUNDED, () => {
   it('a retry that scouts does not change the input or a result twice', async () => {
     let count = 0;

@@ -388,9 +388,9 @@ class Branch:
 
     async def digest(self, key: str, value: Any) -> str:
         """Hashes the arguments of a call."""
-        host = self.execution.host
+        host, recorded = self.execution.host, self.execution.journal.latest.get(key, {}).get("digest", "")
         try:
-            return digest(value, host.encoder, host.context._secrets.values())
+            return digest(value, host.encoder, host.context._secrets.values(), recorded)
         except UsageError as error:
             detail = f"the arguments of {key}: {error.detail}. Bind other objects with `functools.partial`"
             await self.refuse(detail, "INVALID_PAYLOAD")

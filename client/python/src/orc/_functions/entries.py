@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import hashlib
+import itertools
 import json
+import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -19,6 +21,8 @@ KEY_BYTES_MAX = 512
 WRITE_ENTRIES_MAX = 256
 WRITE_BYTES_MAX = 1 << 20
 DIGEST_LENGTH = 32
+# The texts, keys, numbers and literals in JSON.
+SCALARS = re.compile(rb'"[^"\\]*(?:\\.[^"\\]*)*"|[\w.+-]+')
 ESCAPES = str.maketrans({"%": "%25", "/": "%2F", "#": "%23", "[": "%5B", "]": "%5D"})
 
 
@@ -73,19 +77,37 @@ def encode_entry(fields: Mapping[str, Any]) -> bytes:
     return json_bytes(plain | failure("RESULT_TOO_LARGE", f"{size}: pass the reference of `flow.context.store`"))
 
 
-def digest(value: Any, encoder: Encoder, secrets: Iterable[str] = ()) -> str:
+def digest(value: Any, encoder: Encoder, secrets: Iterable[str] = (), recorded: str = "") -> str:
     """Hashes a value. The order of keys and of sets does not count. Raises `UsageError` unless the value is JSON.
 
-    The secrets are hidden first, so that the journal confirms no guess of them, and their rotation changes no digest.
+    Each scalar with a secret is left out, so that the journal confirms no guess of it. The digest then ends with the
+    places of these scalars. Returns `recorded` if the value fits it, because the secrets may have changed since.
     """
     try:
         text = json_bytes(value, _CANONICAL.encode)
     except UsageError:
         # Only the user's encoder may know a type, and keys of several types have no order until they are text.
         text = json_bytes(json.loads(json_bytes(value, encoder)), _CANONICAL.encode)
-    for secret in sorted(filter(None, secrets), key=len, reverse=True):
-        text = text.replace(json_bytes(secret, _CANONICAL.encode)[1:-1], b"***")
-    return hashlib.sha256(text).hexdigest()[:DIGEST_LENGTH]
+    if recorded and _digest_without(text, _places_in(recorded)) == recorded:
+        return recorded
+    escaped = (json_bytes(secret, _CANONICAL.encode)[1:-1] for secret in secrets if secret)
+    found, places = [secret for secret in escaped if secret in text], 0
+    for index, scalar in enumerate(SCALARS.findall(text) if found else ()):
+        places |= any(secret in scalar for secret in found) << index % 64
+    return _digest_without(text, places)
+
+
+def _places_in(recorded: str) -> int:
+    found = re.search(r"-([0-9a-f]+)$", recorded)
+    return int(found[1], 16) if found else 0
+
+
+def _digest_without(text: bytes, places: int) -> str:
+    if not places:
+        return hashlib.sha256(text).hexdigest()[:DIGEST_LENGTH]
+    indexes = itertools.count()
+    rest = SCALARS.sub(lambda scalar: b"***" if places >> next(indexes) % 64 & 1 else scalar[0], text)
+    return f"{_digest_without(rest, 0)}-{places:x}"
 
 
 def _simplify_in_order(value: Any) -> Any:

@@ -61,8 +61,9 @@ UNWINDING_MAX = 1.0
 THREADS_MAX = 32
 # The rest of a write is for `drop` and the other fields.
 BATCH_BYTES_MAX = WRITE_BYTES_MAX // 2
-KEPT = (
-    "The retry has not repeated {}, because the function has recorded further steps after that failure: "
+HAS_ACTED = "it has had its effects: let the function catch this error, and retry again"
+WAS_HANDLED = (
+    "the function has recorded further steps after that failure: "
     "use `orc runs rerun`, which begins with an empty journal"
 )
 
@@ -204,14 +205,18 @@ class Execution:
         if error is None or not self.kept_failures or any(no_verdict(error).values()):
             return raised
         if isinstance(error, StepError) and error.key in self.kept_failures:
-            return type(error)(error.code, f"{error.message}. {KEPT.format(error.key)}", error.key)
+            return type(error)(error.code, f"{error.message}. {self._why_kept(error.key)}", error.key)
         if all(entry.get("earlier") for entry in self.journal.latest.values()):
             # The function has replaced the failure with an error of its own.
-            message = f"{error.message}. {KEPT.format(self.kept_failures[-1])}"
+            message = f"{error.message}. {self._why_kept(self.kept_failures[-1])}"
             explained = TaskError(error.code, message, retryable=error.retryable, output=error.output)
             explained.__cause__ = raised
             return explained
         return raised
+
+    def _why_kept(self, key: str) -> str:
+        reason = HAS_ACTED if self.journal.has_lost_result(key) else WAS_HANDLED
+        return f"The retry has not repeated {key}, because {reason}"
 
     async def _supervise(self) -> None:
         self._changed = self.loop.create_future()

@@ -9,6 +9,8 @@ from functools import cached_property
 
 from .entries import Entry
 
+LOST_RESULTS = ("INVALID_OUTPUT", "RESULT_TOO_LARGE")
+
 
 class Journal:
     """The entries since the last restart.
@@ -86,10 +88,15 @@ class Journal:
     def find(self, key: str) -> Entry | None:
         """Returns the entry that counts for a call. A retry of the run forgets open waits and unhandled failures."""
         entry = self.latest.get(key)
-        if entry is None or not entry.get("earlier"):
+        if entry is None or not entry.get("earlier") or self.has_lost_result(key):
             return entry
         is_failure = entry["state"] in ("failed", "cancelled") or entry["number"] in self._cancelled_races
         return None if entry["state"] == "waiting" or (is_failure and not self._has_dependent(entry)) else entry
+
+    def has_lost_result(self, key: str) -> bool:
+        """Whether a step has had its effects, and has failed only because its result could not be recorded."""
+        entry = self.latest[key]
+        return entry["kind"] == "step" and key in self.begun and (entry.get("error") or {}).get("code") in LOST_RESULTS
 
     def races_lost_by(self, key: str) -> Iterator[tuple[str, str]]:
         """Yields the key and the winner of each recorded race that has a call below a loser."""
