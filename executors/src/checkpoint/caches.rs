@@ -131,20 +131,16 @@ impl CachedFiles {
         all
     }
 
-    /// Whether a cache supplies this entry of an area.
+    /// Whether a cache supplies this entry of an area. It supplies no folder or symbolic link, because unpacking it
+    /// again would give them other times.
     pub(super) fn take(&mut self, area: Area, path: &Path, entry: &Listed) -> bool {
-        if self.unseen.is_empty() || git_index::is_index_of_repository(path) {
+        if self.unseen.is_empty() || !entry.kind.is_file() || git_index::is_index_of_repository(path) {
             return false;
         }
         let key = (area, path.to_owned());
         let Some(&(cache, _)) = self.unseen.get(&key).filter(|(_, known)| *known == stamp(entry)) else {
             return false;
         };
-        // The archive has only whole seconds for the folders and links of a cache that this job has saved.
-        let (origin, times) = &self.caches[cache];
-        if !entry.kind.is_file() && origin.before.is_none() && times.is_empty() {
-            return false;
-        }
         self.unseen.remove(&key);
         self.needed.insert(cache);
         true

@@ -50,7 +50,7 @@ impl Prepared<'_> {
         let origin = CacheOrigin { file, area, base, patterns: part.patterns.clone(), before };
         let (private, times) = (workspace.private.clone(), times.map(|times| times.list().to_vec()));
         let is_exact = move |entry: &Listed| match agreement {
-            Agreement::Restored(before) => entry.kind.is_symlink() || entry.modified_at <= before,
+            Agreement::Restored(before) => entry.modified_at <= before,
             Agreement::Saved(began) => entry.changed_at + CLOCK_TICK_MAX < began,
         };
         until_dropped(move |_| origin.note(&private, times.unwrap_or_default(), &selection, &is_exact))
