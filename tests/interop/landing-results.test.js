@@ -13,6 +13,7 @@ import { startRunner } from "./gitea/runner.js";
 const EDITS = workflow("CI", "{ pull_request: { types: [opened, edited] } }");
 const TITLE = `  title:\n    runs-on: ubuntu-latest\n    steps: [{ run: "true" }]\n`;
 const NEEDS_TITLE = "    needs: title\n";
+const mergeWith = (checks) => ({ ".orc/merge.yaml": JSON.stringify({ ...JSON.parse(MERGE), steps: [{ action: "repo.land", with: { checks } }] }) });
 
 const file = scope();
 let cluster, connect;
@@ -50,6 +51,16 @@ async function offer(t, files, { account, message, change = { "src/a": "" } } = 
     verdict: async () => (await cluster.call("GET", `${pathOf(repository)}/verdicts`)).items.find((each) => each.ref === `refs/pull/${number}/head`),
     check: async () => (await cluster.orc(["repo", "check", repository.name])).output,
   };
+}
+
+/** Two runs are at work on `test` and the ignored `title`. `finish` takes the run's number, the job and its result. */
+async function offerTwice(t, account, name) {
+  const files = { ".gitea/workflows/ci.yml": EDITS + TITLE, ...mergeWith({ ignore: ["CI / title *"] }) };
+  const pull = await offer(t, files, { account: account.replace("bot", name), change: { [name]: account } });
+  await pull.edit();
+  const tasks = [...(await pull.jobs()), ...(await pull.jobs())];
+  const find = (run, job) => tasks.find(({ context }) => Number(context.run_number) === run && context.job === job);
+  return { ...pull, finish: (run, job, isGreen) => pull.runner.finish(find(run, job), isGreen) };
 }
 
 /** Approves the agent's pull request on GitHub, and returns the first state that no missing review explains. */
@@ -140,9 +151,64 @@ describe("the results of a landing", { concurrency: 3 }, () => {
     await pull.land(/not merged, because it fails `CI \/ test/);
   });
 
+  test("an older pass does not count while a newer run is at work", async (t) => {
+    const pull = await offer(t, { ".gitea/workflows/ci.yml": EDITS }, { account: "busy" });
+    await pull.edit();
+    const [older, newer] = await pull.jobs();
+    await pull.runner.finish(older, true);
+    await pull.land(/no result of `CI \/ test/);
+    await pull.runner.finish(newer, true);
+    await until("it is merged", () => pull.host.isMerged(pull.number));
+  });
+
+  test("an older pass does not count while a newer run waits for a runner", async (t) => {
+    const pull = await offer(t, { ".gitea/workflows/ci.yml": EDITS + TITLE }, { account: "queued" });
+    const [{ repository }, [first, second]] = [pull.host, await pull.jobs()];
+    const name = `CI / ${first.context.job} (pull_request)`;
+    await pull.runner.finish(first, true);
+    await pull.edit();
+    await until("the newer run has a status", async () => {
+      const statuses = await repository.call("GET", `/commits/${pull.sha}/statuses`);
+      return statuses.some((status) => status.context === name && status.target_url.includes("/runs/2/"));
+    });
+    // Gitea then writes the pass of the first job again.
+    await pull.runner.finish(second, true);
+    await repository.status(pull.sha, name, "success");
+    await pull.land(/no result of `CI \/ /);
+  });
+
+  for (const account of ["bot", "dev"]) {
+    test(`a job that has failed stops the merge before it has a status, with the token of ${account}`, async (t) => {
+      const pull = await offerTwice(t, account, "early");
+      await pull.finish(1, "title", true);
+      await pull.finish(2, "title", false);
+      pull.host.gitea.withholdFailures(pull.sha);
+      await pull.finish(1, "test", true);
+      await pull.finish(2, "test", false);
+      await pull.land(/not merged, because it fails `CI \/ test/);
+    });
+
+    test(`an ignored job that fails in two runs at once does not stop the merge, with the token of ${account}`, async (t) => {
+      const pull = await offerTwice(t, account, "twice");
+      for (const run of [1, 2]) await pull.finish(run, "title", false);
+      for (const run of [2, 1]) await pull.finish(run, "test", true);
+      await pull.land(/Merged as/);
+    });
+  }
+
+  test("a job that two runs skip for its need is not awaited", async (t) => {
+    const pull = await offer(t, { ".gitea/workflows/ci.yml": EDITS + NEEDS_TITLE + TITLE }, { account: "chain" });
+    await pull.edit();
+    const [older, newer] = await pull.jobs();
+    await pull.runner.finish(newer, null);
+    await pull.host.repository.status(pull.sha, "CI / test (pull_request)", "skipped");
+    await pull.runner.finish(older, null);
+    await pull.host.setStatus(pull.sha, "success");
+    await pull.land(/Merged as/);
+  });
+
   test("a required job that passes in two runs at once is not awaited", async (t) => {
-    const merge = { ...JSON.parse(MERGE), steps: [{ action: "repo.land", with: { checks: { require: ["CI / test *"] } } }] };
-    const pull = await offer(t, { ".gitea/workflows/ci.yml": EDITS, ".orc/merge.yaml": JSON.stringify(merge) });
+    const pull = await offer(t, { ".gitea/workflows/ci.yml": EDITS, ...mergeWith({ require: ["CI / test *"] }) });
     await pull.edit();
     for (const task of await pull.jobs()) await pull.runner.finish(task, true);
     await pull.land(/Merged as/);

@@ -6,6 +6,7 @@ import { randomUUID } from "node:crypto";
 import { chownSync, existsSync, writeFileSync } from "node:fs";
 import { userInfo } from "node:os";
 import { dirname, join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
 
 import { eventually, startProgram, temporaryFolder } from "../cluster.js";
 import { HOST, freePorts } from "../servers.js";
@@ -132,6 +133,14 @@ class Gitea {
     const cwd = join(this.#folder, "data/gitea-repositories", `${name}.git`);
     const options = { cwd, uid: ACCOUNT.uid, gid: ACCOUNT.gid, env: { PATH: "/usr/bin:/bin" } };
     execFileSync("git", ["-c", "gc.reflogExpire=now", "gc", "--quiet", "--prune=now"], options);
+  }
+
+  /** Lets Gitea write no red status for a commit. That prolongs the moment between the end of a job and its status. */
+  withholdFailures(sha) {
+    const database = new DatabaseSync(join(this.#folder, "data/gitea.db"), { timeout: WITHIN_MS });
+    const condition = `NEW.sha = '${sha}' AND NEW.state = 'failure'`;
+    database.exec(`CREATE TRIGGER withhold_${sha} BEFORE INSERT ON commit_status WHEN ${condition} BEGIN SELECT RAISE(ABORT, 'withheld'); END`);
+    database.close();
   }
 
   /** Calls a path below `/api/v1`, and returns `status`, `text` and the parsed `body`. */

@@ -37,6 +37,7 @@ mod reviews;
 mod rights;
 mod status_runs;
 mod statuses;
+mod tasks;
 mod tracker;
 mod trains;
 mod workflows;

@@ -13,6 +13,7 @@ use super::{
     pages::LIST_MAX,
     rest::{Need, Repository, by_host},
     status_runs::by_order_of_runs,
+    tasks::completed,
     unavailable,
     workflows::run_in_link,
 };
@@ -51,6 +52,9 @@ impl Repository<'_> {
             failure => self.explain(Need::Code, failure),
         };
         let listed = self.listed_statuses(sha, pull_request).await.map_err(explain)?;
+        // An older task shows in the state of its run.
+        let tasks = self.tasks_of(sha, &listed, 0).await.map_err(explain)?;
+        let listed = completed(listed, &tasks);
         let mut all = by_order_of_runs(newest(listed.clone()), listed);
         for status in &mut all {
             status.url = self.link(status.url.as_deref());

@@ -7,7 +7,7 @@
 
 use std::{
     cmp::Reverse,
-    collections::{BTreeMap, BTreeSet, btree_map::Entry},
+    collections::{BTreeMap, BTreeSet},
 };
 
 use orc_internal::git_host::{CommitStatus, HostError, SentState, WorkflowRun};
@@ -15,15 +15,11 @@ use serde_json::Value;
 
 use super::{
     first_line,
-    merge_rules::unless_hidden,
     rest::{Need, Repository},
     reviews::Listed,
+    tasks::{JOB_MS_MAX, completed, overtaken},
     workflows::event_in_file,
 };
-use crate::git_hosts::host::items;
-
-/// How many pages of the newest jobs are searched for a run whose name tells no file.
-const TASK_PAGES_MAX: usize = 10;
 
 /// The file of each run by its number, if it is known.
 type Files = BTreeMap<u64, Option<String>>;
@@ -34,23 +30,19 @@ impl Repository<'_> {
         let Some(workflows) = self.list_of_actions("workflows", &[], "workflows").await? else {
             return Ok(None);
         };
-        let mut listed =
-            self.listed_statuses(sha, None).await.map_err(|failure| self.explain(Need::Code, failure))?;
-        for job in overtaken(&listed) {
-            let task = self.newest_task(job.suite.unwrap_or_default(), Some(&job.name)).await?;
-            if task["status"] == "skipped" {
-                listed.retain(|(.., other)| other.suite != job.suite || other.name != job.name);
-            }
-        }
-        let (all, mut files) = (last_in_each_run(listed), Files::new());
+        let explain = |failure| self.explain(Need::Code, failure);
+        let listed = self.listed_statuses(sha, None).await.map_err(explain)?;
+        let lacks_file = listed
+            .iter()
+            .any(|(.., job)| job.suite.is_some() && file_by_name(&workflows, &job.name).is_none());
+        // Otherwise, only a task that still runs can change the result.
+        let span_ms = if lacks_file || !overtaken(&listed).is_empty() { u64::MAX } else { JOB_MS_MAX };
+        let tasks = self.tasks_of(sha, &listed, span_ms).await.map_err(explain)?;
+        let (all, mut files) = (last_in_each_run(completed(listed, &tasks)), Files::new());
         for job in &all {
             let Some(number) = job.suite else { continue };
-            if let Entry::Vacant(entry) = files.entry(number) {
-                entry.insert(match file_by_name(&workflows, &job.name) {
-                    None => self.file_of_run(number).await?,
-                    file => file,
-                });
-            }
+            let of_task = || tasks.iter().find(|task| task.run == number).map(|task| task.file.clone());
+            files.entry(number).or_insert_with(|| file_by_name(&workflows, &job.name).or_else(of_task));
         }
         let jobs = last_results(&all, &files);
         let mut groups = BTreeMap::<(String, String), Vec<&CommitStatus>>::new();
@@ -79,54 +71,6 @@ impl Repository<'_> {
         }
         Ok(Some(runs))
     }
-
-    /// `None` until a runner has taken one of the run's jobs.
-    async fn file_of_run(&self, number: u64) -> Result<Option<String>, HostError> {
-        Ok(self.newest_task(number, None).await?["workflow_id"].as_str().map(str::to_owned))
-    }
-
-    /// The last attempt of any job of the run `number`, or of the job with this `status`. Null if there is none.
-    async fn newest_task(&self, number: u64, status: Option<&str>) -> Result<Value, HostError> {
-        for page in 1..=TASK_PAGES_MAX {
-            let page = page.to_string();
-            let answer =
-                unless_hidden(self.get(&["actions", "tasks"], &[("limit", "50"), ("page", &page)]).await);
-            let answer = answer.map_err(|failure| self.explain(Need::Code, failure))?;
-            let tasks = items(&answer["workflow_runs"]);
-            if let Some(task) =
-                tasks.iter().find(|task| task["run_number"] == number && is_task_of(task, status))
-            {
-                return Ok(task.clone());
-            }
-            if tasks.is_empty() {
-                break;
-            }
-        }
-        Ok(Value::Null)
-    }
-}
-
-fn is_task_of(task: &Value, status: Option<&str>) -> bool {
-    let Some(status) = status else { return true };
-    let without_event = status.rsplit_once(" (").map_or(status, |(start, _)| start);
-    task["name"].as_str().is_some_and(|name| without_event.ends_with(&format!("/ {name}")))
-}
-
-/// The pending jobs that another run has skipped meanwhile. If their own run skips them too, Gitea writes no status.
-fn overtaken(listed: &[Listed]) -> Vec<CommitStatus> {
-    let mut found = Vec::new();
-    for (id, _, job) in
-        listed.iter().filter(|(.., job)| job.state == SentState::Pending && job.suite.is_some())
-    {
-        let later: Vec<&Listed> =
-            listed.iter().filter(|(other_id, _, other)| other_id > id && other.name == job.name).collect();
-        if later.iter().any(|(.., other)| other.is_skipped)
-            && later.iter().all(|(.., other)| other.suite != job.suite)
-        {
-            found.push(job.clone());
-        }
-    }
-    found
 }
 
 /// Takes the `newest` status of each name among the `listed` ones. A job of Gitea Actions gets its result instead, and
@@ -177,7 +121,7 @@ fn last_results(all: &[CommitStatus], files: &Files) -> Vec<CommitStatus> {
     jobs
 }
 
-/// A pending job may have ended with the state of the `later` status, and so without a status of its own.
+/// A pending job whose task is unknown may have ended with the state of the `later` status, and so without its own.
 fn outranks(earlier: &CommitStatus, later: &CommitStatus) -> bool {
     if earlier.is_skipped == later.is_skipped {
         earlier.suite > later.suite && earlier.state != SentState::Pending
@@ -266,22 +210,5 @@ mod tests {
             let listed: Vec<Listed> = (0..).zip(&written).map(|(id, job)| (id, None, job.clone())).collect();
             assert_eq!(by_order_of_runs(written[1..].to_vec(), listed), expected, "{written:?}");
         }
-    }
-
-    #[test]
-    fn a_pending_job_is_looked_up_if_another_run_has_skipped_it() {
-        for (suite, is_skipped, count) in [(2, true, 1), (2, false, 0), (1, true, 0)] {
-            let first = CommitStatus { suite: Some(1), ..CommitStatus::new("test", Pending) };
-            let second = CommitStatus { suite: Some(suite), is_skipped, ..CommitStatus::new("test", Green) };
-            assert_eq!(
-                overtaken(&[(1, None, first), (2, None, second)]).len(),
-                count,
-                "{suite} {is_skipped}"
-            );
-        }
-        let task = serde_json::json!({"name": "test"});
-        assert!(
-            is_task_of(&task, Some("CI / test (push)")) && !is_task_of(&task, Some("CI / test (a) (push)"))
-        );
     }
 }
