@@ -66,6 +66,16 @@ describe("plans", { concurrency: 2 }, () => {
         assert.deepEqual(await tasksOf(site, "Secret"), []);
         assert.match((await (await started).cluster.ended(runId)).error.message, /has become confidential/);
       });
+
+      test("a line of a task that begins with a slash reaches its agent without a backslash", async () => {
+        const { site, agent } = shared;
+        const body = "```js\n// The route\n```\n\n/close the file";
+        const [parent] = await propose(shared, "Slash", { text: JSON.stringify({ tasks: [{ id: "a", title: "Slash a", body }] }) });
+        assert.doesNotMatch((await tasksOf(site, "Slash"))[0].body, /^\//m);
+        await site.orders(parent, "approve", /is approved/);
+        const { prompt } = await agent.round("Slash a");
+        assert.ok(prompt.includes(body), prompt);
+      });
     });
   }
 
@@ -76,11 +86,12 @@ describe("plans", { concurrency: 2 }, () => {
       const { site, agent } = shared;
       const answer = (body) => ({ text: JSON.stringify({ tasks: [{ id: "a", title: "Hidden a", body }] }) });
       const body = '# Steps {title="word1"}\n\nSee [this](/a "word2"), ![word3](/b.png), [](word4) and [[that|word5]].';
-      await propose(shared, "Hidden", answer("| a |\n|---|\n| b | word0 |"), answer(body));
+      const more = [`${site.host.gitea.url}/${site.host.repository.name}/issues/1#word6`, "| a |\n|---|\n| b | word7 |", "a\n:-\nb|word8", "&lsqb;&lsqb;a|word9&rsqb;&rsqb;"];
+      await propose(shared, "Hidden", answer("Compute $x % word0$"), answer([body, ...more].join("\n\n")));
       const [task] = await tasksOf(site, "Hidden");
-      const { text } = await site.host.gitea.request("POST", "/markup", { Text: task.body, Mode: "comment" });
-      assert.deepEqual(text.replaceAll(/<[^>]*>/g, "").match(/word\d/g), ["word1", "word2", "word3", "word4", "word5"]);
-      assert.match(agent.rounds("Hidden")[1].prompt, /has a row with more cells than its table/);
+      const { text } = await site.host.gitea.request("POST", "/markup", { Text: task.body, Mode: "comment", Context: `/${site.host.repository.name}` });
+      assert.deepEqual(text.replaceAll(/<[^>]*>/g, "").match(/word\d/g), Array.from("123456789", (digit) => `word${digit}`));
+      assert.match(agent.rounds("Hidden")[1].prompt, /may hide as part of a formula/);
     });
 
     test("a label that is deleted before the approval is created again", async () => {

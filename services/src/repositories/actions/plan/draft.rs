@@ -7,7 +7,10 @@ use orc_internal::{commit_status::one_line, git_host::Issue};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::visible::{hidden_part, visible};
+use super::{
+    super::texts::inert,
+    visible::{hidden_part, visible},
+};
 use crate::repositories::work::issue_facts;
 
 const TASKS_MAX: usize = 50;
@@ -89,7 +92,7 @@ impl DraftTask {
     fn check(&self, prefix: &str) -> Result<(), String> {
         let DraftTask { id, title, body, .. } = self;
         // The leader reads the lines of a task like those of any issue.
-        let issue = Issue { body: visible(body), ..Issue::default() };
+        let issue = || Issue { body: visible(&inert(body)), ..Issue::default() };
         let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
         let mistake = if !(1..=ID_BYTES_MAX).contains(&id.len()) || !id.bytes().all(is_legal) {
             format!("needs an id of 1 to {ID_BYTES_MAX} letters, digits, `-` and `_`")
@@ -99,11 +102,11 @@ impl DraftTask {
             format!("needs a title of one line, with at most {TITLE_CHARS_MAX} characters")
         } else if body.len() > BODY_BYTES_MAX {
             format!("has a body of more than {BODY_BYTES_MAX} bytes")
-        } else if issue_facts::branch(&issue).is_some() {
+        } else if issue_facts::branch(&issue()).is_some() {
             "has a line or a heading `Branch`, which would change its target: leave that out".to_owned()
-        } else if !issue_facts::named_blockers(&issue, prefix).others.is_empty() {
+        } else if !issue_facts::named_blockers(&issue(), prefix).others.is_empty() {
             "has a `Blocked by` that names no issue of the tracker: use only `after` for the order".to_owned()
-        } else if let Some(part) = hidden_part(title).or_else(|| hidden_part(body)) {
+        } else if let Some(part) = hidden_part(title).or_else(|| hidden_part(&inert(body))) {
             format!("has {part}")
         } else if self.priority.is_some() && self.priority().is_none() {
             "needs the priority `low`, `normal`, `high` or `urgent`".to_owned()

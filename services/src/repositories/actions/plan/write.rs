@@ -7,7 +7,7 @@ use orc_domain::{
     PlanLink, PlanTask, TaskChange, Text, WorkChange, WorkItem, WorkKey, WorkOutcome, WorkSubject,
 };
 use orc_internal::{
-    git_host::{Issue, NewIssue, Thread},
+    git_host::{HostKind, Issue, NewIssue, Thread},
     skip_marks::JOINER,
 };
 
@@ -16,7 +16,7 @@ use super::{
     Planning, Rows,
     draft::{Draft, DraftTask},
     is_fixed,
-    visible::visible,
+    visible::{visible, without_leading_slashes},
 };
 use crate::repositories::{
     RESTORE_KEY,
@@ -318,7 +318,9 @@ impl Planning<'_> {
         let mut parts: Vec<String> = unlinked.iter().map(|blocker| self.line_of(*blocker)).collect();
         parts.extend(self.branch().map(|name| format!("Branch: `{name}`")));
         parts.push(format!("{PART_OF} {}", action.settings.issue(self.number)));
-        parts.push(visible(&inert(&task.body)));
+        let text = visible(&inert(&task.body));
+        let is_on_gitlab = action.remote.kind == HostKind::GitLab && action.remote.linear.is_none();
+        parts.push(if is_on_gitlab { without_leading_slashes(&text) } else { text });
         parts.push(issue_facts::task_marker(self.number, &task.id));
         parts.join("\n\n")
     }
