@@ -76,6 +76,37 @@ describe("plans", { concurrency: 2 }, () => {
         const { prompt } = await agent.round("Slash a");
         assert.ok(prompt.includes(body), prompt);
       });
+
+      test("the text of a task that becomes confidential reaches neither the public table nor the planner", async () => {
+        const [{ site, agent }, name] = [shared, "Private"];
+        const [parent, task] = await propose(shared, name, planOf(name, "a"), planOf(name, "a", "b"));
+        Object.assign(site.host.repository.tracker.find(task), { confidential: true, title: "Injection in the login", body: "Injection" });
+        await site.orders(task, "stop", /@ann The work is stopped/);
+        await site.reaches(task, "stopped");
+        await site.say(parent, "ann", "/orc Add b");
+        const table = await site.shows(parent, /\| stopped \|.*\n.*\| proposed \|/);
+        assert.deepEqual([table, agent.rounds(name)[1].prompt].filter((text) => text.includes("Injection")), []);
+      });
+
+      test("the tasks of a requirement that becomes confidential publish nothing until it is public again", async () => {
+        const [{ site, agent }, name] = [shared, "Embargo"];
+        const release = agent.hold(`${name} a`);
+        const [parent, first, second] = await propose(shared, name, planOf(name, "a", "b"));
+        await site.orders(second, "stop", /@ann The work is stopped/);
+        await site.orders(parent, "approve", /is approved/);
+        await agent.round(`${name} a`);
+        const requirement = site.host.repository.tracker.find(parent);
+        requirement.confidential = true;
+        release();
+        const row = await until("the task has ended or published", () => site.row(first).then((row) => /failed|review/.test(row.phase) && row));
+        assert.deepEqual([row.phase, row.pullRequests], ["failed", []]);
+        await site.orders(second, "retry", /@ann The work goes on/);
+        await site.shows(second, new RegExp(`No agent can start, because its requirement #${parent} has become confidential`));
+        await site.reaches(parent, "failed");
+        assert.deepEqual([agent.rounds(name).length, agent.rounds(`${name} b`)], [1, []]);
+        requirement.confidential = false;
+        await agent.round(`${name} b`);
+      });
     });
   }
 

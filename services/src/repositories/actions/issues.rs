@@ -9,6 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{Action, Failed, PICTURES, marked, marker};
+use crate::repositories::work::confidential::hidden_requirement;
 
 /// A step's output may have 256 KiB.
 const OUTPUT_BYTES_MAX: usize = 240 * 1024;
@@ -126,18 +127,25 @@ impl Action<'_> {
         Ok(())
     }
 
-    /// An issue may become confidential after its run has started.
+    /// An issue, or the requirement whose task it is, may become confidential after its run has started.
     pub(super) async fn check_publishable(&self) -> Result<(), Failed> {
-        let may_be_hidden = self.remote.kind == HostKind::GitLab && !self.began_confidential;
-        let Some(number) = self.own_issue().filter(|_| may_be_hidden) else { return Ok(()) };
-        if self.hosts.issue(&self.remote, number).await?.is_some_and(|issue| issue.confidential) {
-            let message = format!(
-                "issue #{number} has become confidential, and this step would publish work on it: make the issue \
-                 public, and retry the run"
-            );
-            return Err(Failed::new(NOT_GRANTED, message));
-        }
-        Ok(())
+        let (hosts, remote) = (self.hosts, &self.remote);
+        let Some(own) = self.own_issue().filter(|_| remote.kind == HostKind::GitLab) else { return Ok(()) };
+        let hidden = if !self.began_confidential
+            && hosts.issue(remote, own).await?.is_some_and(|issue| issue.confidential)
+        {
+            Some(own)
+        } else if let Some(item) = self.work_item().await?.map(Box::new) {
+            Box::pin(hidden_requirement(self.cluster, hosts, remote, &item)).await?
+        } else {
+            None
+        };
+        let Some(number) = hidden else { return Ok(()) };
+        let message = format!(
+            "issue #{number} has become confidential, and this step would publish work on it: make the issue \
+             public, and retry the run"
+        );
+        Err(Failed::new(NOT_GRANTED, message))
     }
 
     async fn issue(&self, given: Option<u64>) -> Result<Issue, Failed> {

@@ -35,7 +35,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use super::{Repositories, RepositoryError, host_ci::HostCi};
+use super::{Repositories, RepositoryError, host_ci::HostCi, work::confidential};
 use crate::{Proposer, render::masks::RunMasks, replica::Cluster, task_logs::TaskLogs};
 pub(super) use land::{commands::is_left_to_agent, reviewers::is_merge_of_queue};
 #[cfg(any(test, feature = "fuzzing"))]
@@ -117,7 +117,7 @@ impl Repositories {
                 let original = self.original_of(top.clone()).await?;
                 let roles = runs.iter().filter_map(|run| Some(run.parent.as_ref()?.role)).collect();
                 let (hosts, cluster) = (&**self.hosts()?, &self.cluster);
-                let began_confidential = is_of_confidential_issue(top);
+                let began_confidential = confidential::is_accepted_by(top);
                 let performed = async {
                     let remote = match &*task.action {
                         LAND | PLAN => self.polling_remote(&repository).await,
@@ -268,15 +268,6 @@ impl Action<'_> {
 
 fn fingerprint(original: RunId, subject: &str) -> String {
     hex::encode(&Sha256::digest(format!("{original} {subject}"))[..6])
-}
-
-fn is_of_confidential_issue(run: &Run) -> bool {
-    let trigger = run
-        .origin
-        .trigger
-        .as_ref()
-        .and_then(|text| orc_internal::json_text::parse_stored::<Value>(text.as_str()).ok());
-    trigger.is_some_and(|trigger| trigger["issue"]["confidential"] == true)
 }
 
 /// Appends a marker that the host's pages do not show.

@@ -14,7 +14,9 @@ use crate::repositories::{
     RepositoryError, deliveries,
     restore::or_empty,
     work::{
-        self, issue_facts,
+        self,
+        confidential::hidden_requirement,
+        issue_facts,
         orders::Order,
         plan_text, standing,
         steering::{Heard, Steering, Surroundings},
@@ -258,7 +260,14 @@ impl Turn<'_> {
             (Some(_), Some(branch)) if self.tip_for(issue).await?.is_none() => Some(
                 format!("the issue names the branch `{branch:.100}`, which is missing or an agent's").into(),
             ),
-            (Some(_), _) => None,
+            (Some(_), _) => {
+                Box::pin(hidden_requirement(&self.service.cluster, self.hosts, &self.remote, item))
+                    .await?
+                    .map(|number| {
+                        format!("its requirement #{number} has become confidential: make it public again")
+                            .into()
+                    })
+            }
         };
         let (own, limit) =
             (WorkItem { ticket: ticket.clone(), ..item.clone() }, file.and_then(|file| file.limit));

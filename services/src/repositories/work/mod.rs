@@ -20,6 +20,7 @@
 //!
 //! The tracker may answer from a server that lags, and may date two changes with the same second.
 
+pub(super) mod confidential;
 pub(super) mod issue_facts;
 pub(super) mod orders;
 pub(super) mod plan_text;

@@ -80,8 +80,11 @@ impl<'a> Steering<'a> {
             ticket.unconfirmed_since = Some(self.now);
         }
         ticket.unconfirmed_since.take_if(|since| self.now >= *since + SAME_DATE_FOR);
-        (ticket.title, ticket.url) =
-            (one_line(&issue.title, TITLE_CHARS_MAX).into(), issue.url.as_str().into());
+        // The table of a plan shows the titles of its tasks in public.
+        if !issue.confidential || self.item.link.is_none() {
+            ticket.title = one_line(&issue.title, TITLE_CHARS_MAX).into();
+        }
+        ticket.url = issue.url.as_str().into();
         ticket.priority =
             issue_facts::priority(issue).or(self.item.link.as_ref().and_then(|link| link.priority));
         let is_edited = !ticket.digest.is_empty() && ticket.digest != digest;

@@ -240,6 +240,8 @@ impl Planning<'_> {
 
     async fn give_back(&mut self, feedback: String, cause: RoundCause) -> Result<Value, Failed> {
         self.await_blockers().await?;
+        // No round is paid whose plan would be refused.
+        Box::pin(self.action.check_publishable()).await?;
         let tip = self.tip().await?;
         self.save().await?;
         self.round.next = Some(cause);
