@@ -308,7 +308,8 @@ impl Planning<'_> {
         let items = work::items_of_issue(cluster, self.item.key.repo.clone(), settings.issue(number)).await;
         let mut commits = work::landed_commits(&items.map_err(unreadable)?);
         if commits.is_empty() {
-            commits.extend(or_empty(hosts.closing_commits(remote, number).await)?.into_iter().map(Text::from));
+            commits
+                .extend(or_empty(hosts.closing_commits(remote, number).await)?.into_iter().map(Text::from));
         }
         for commit in &commits {
             if !or_empty(hosts.contains(remote, tip, commit).await)? {
