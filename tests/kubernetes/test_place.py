@@ -139,6 +139,18 @@ def test_a_job_that_loses_its_pod_at_a_deadline_says_so(release: Release) -> Non
     assert "WORKSPACE_LOST" in error and "deadline" in error.lower(), error
 
 
+def test_a_waiting_deployment_names_an_eviction_that_only_an_event_shows(release: Release) -> None:
+    pool.install(release, grace_seconds=3)
+    run_id = pool.start(release, {"effects": True, "run": 'echo "waiting in $HOSTNAME"; sleep 600'})
+    pod = waiting_pod(release, run_id, attempt=1)
+    involved = {"kind": "Pod", "namespace": release.jobs_namespace, "name": pod}
+    event = {"metadata": {"name": pod}, "involvedObject": involved, "reason": "Evicted", "message": "Low on memory"}
+    release.kubernetes.api("POST", f"/api/v1/namespaces/{release.jobs_namespace}/events", event)
+    # The step then waits for a person, because the pod disappears before its containers end.
+    in_jobs(release, "delete", "pod", pod, "--force", "--grace-period=0")
+    pool.wait_for_reason(release, run_id, "Low on memory (Evicted)")
+
+
 def test_a_step_that_its_pod_cannot_serve_says_why(release: Release) -> None:
     pool.install(release)
     step = {"image": images.BUSYBOX, "run": "true"}

@@ -1,6 +1,6 @@
-//! Calls the API server of Kubernetes about the pods and Secrets of one pool.
+//! Calls the API server of Kubernetes about the pods and Secrets of one pool, and about evictions.
 
-use std::path::Path;
+use std::{path::Path, time::Duration};
 
 use orc_internal::outside::{Credential, Health};
 use reqwest::{Certificate, Method, StatusCode, Url, header::ACCEPT};
@@ -12,6 +12,8 @@ const POOL_LABEL: &str = "orc.dev/pool";
 const CLAIM_LABEL: &str = "orc.dev/claim";
 /// A thousand pods with many containers fit into this.
 const ANSWER_BYTES_MAX: usize = 256 << 20;
+/// A slow list of events must not hold up the reports.
+const EVENTS_WITHIN: Duration = Duration::from_secs(3);
 /// A list of Secrets then lacks their contents.
 const ONLY_METADATA: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 /// The API server answers these with 400 or 403, like a missing right or a full quota, which may pass.
@@ -112,6 +114,21 @@ impl Api {
         }
     }
 
+    /// The events in which a kubelet has announced an eviction. They only explain an end, so a failure is no outage.
+    pub(super) async fn evictions(&self) -> Vec<Value> {
+        let mut url = self.namespace.join("events").expect("a word is a relative URL");
+        url.query_pairs_mut().append_pair("fieldSelector", "reason=Evicted");
+        match self.send(self.http.get(url).timeout(EVENTS_WITHIN)).await {
+            Ok((status, body)) if status.is_success() => {
+                body["items"].as_array().cloned().unwrap_or_default()
+            }
+            answer => {
+                tracing::debug!(?answer, "the events cannot be read");
+                Vec::new()
+            }
+        }
+    }
+
     /// Names the object after its claim, and returns it as stored.
     pub(super) async fn create(&self, kind: Kind, claim: &str, mut object: Value) -> Result<Value, Failure> {
         (object["apiVersion"], object["kind"]) = ("v1".into(), kind.name().into());
@@ -145,14 +162,7 @@ impl Api {
 
     /// Returns `None` for 404.
     async fn call(&self, request: reqwest::RequestBuilder) -> Result<Option<Value>, Failure> {
-        // The kubelet replaces the token before it expires.
-        let token = self.token.reread().map_err(|error| self.unusable(error))?;
-        let answer = async {
-            let response = request.bearer_auth(token.expose()).send().await?;
-            Ok((response.status(), http::body(response, ANSWER_BYTES_MAX).await?))
-        };
-        let (status, body) = answer.await.map_err(|error| self.unusable(http::describe(error)))?;
-        let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let (status, body) = self.send(request).await.map_err(|why| self.unusable(why))?;
         let result = match status {
             _ if status.is_success() && body.is_object() => Ok(Some(body)),
             StatusCode::NOT_FOUND if body["kind"] == "Status" => Ok(None),
@@ -164,6 +174,17 @@ impl Api {
             _ => {}
         }
         result
+    }
+
+    async fn send(&self, request: reqwest::RequestBuilder) -> Result<(StatusCode, Value), String> {
+        // The kubelet replaces the token before it expires.
+        let token = self.token.reread().map_err(|error| error.to_string())?;
+        let answer = async {
+            let response = request.bearer_auth(token.expose()).send().await?;
+            Ok((response.status(), http::body(response, ANSWER_BYTES_MAX).await?))
+        };
+        let (status, body) = answer.await.map_err(http::describe)?;
+        Ok((status, serde_json::from_slice(&body).unwrap_or_default()))
     }
 
     fn unusable(&self, why: impl std::fmt::Display) -> Failure {

@@ -23,7 +23,7 @@ pub enum Command {
     /// Runs each job in a pod of its own
     ///
     /// Offers the action run as a pool. Its service account must be allowed to create, list and delete pods and
-    /// Secrets in the namespace. The pods connect to the addresses of --addr.
+    /// Secrets in the namespace, and to list its events. The pods connect to the addresses of --addr.
     #[command(
         after_help = "Example:\n  orc bridge kubernetes --namespace orc-jobs --image registry.example.com/orc:0.3.0"
     )]

@@ -44,6 +44,8 @@ use crate::Error;
 /// How long a round waits for a change of the claims, with some and without any.
 const WAIT_WITH_CLAIMS: Duration = Duration::from_secs(1);
 const WAIT_IDLE: Duration = Duration::from_secs(20);
+/// The API server has no index of events. The cluster waits a minute for the worker of a workspace.
+const EVICTIONS_INTERVAL: Duration = Duration::from_secs(10);
 const CALLS_AT_ONCE: usize = 8;
 /// Half of the default of `limits.body`. A longer request could fail, with the reports about all claims.
 const REPORTS_BYTES_MAX: usize = 512 << 10;
@@ -64,6 +66,7 @@ pub(super) struct Pool<'a> {
     unstarted: VecDeque<Start>,
     /// Whether a Secret may have outlived its claim.
     may_have_leftovers: bool,
+    evictions_read_at: Instant,
 }
 
 struct Start {
@@ -76,7 +79,18 @@ struct Start {
 impl<'a> Pool<'a> {
     pub(super) fn new(client: &'a Client, name: &'a str, api: &'a Api, settings: PodSettings) -> Self {
         let (claims, started, unstarted) = Default::default();
-        Pool { client, name, api, settings, claims, started, unstarted, may_have_leftovers: true }
+        let evictions_read_at = Instant::now();
+        Pool {
+            client,
+            name,
+            api,
+            settings,
+            claims,
+            started,
+            unstarted,
+            may_have_leftovers: true,
+            evictions_read_at,
+        }
     }
 
     /// Returns once the cluster knows the pool, and has answered with its claims.
@@ -149,8 +163,24 @@ impl<'a> Pool<'a> {
         self.start_pods(pods.as_ref().err()).await;
         if let Ok(pods) = &pods {
             self.may_have_leftovers = self.delete_leftovers(pods, &live).await.is_err();
+            self.note_evictions().await;
         }
         Ok(())
+    }
+
+    /// The status of a pod names a kubelet's eviction only when all containers have ended, which may be long after the worker.
+    async fn note_evictions(&mut self) {
+        let has_workers = self.claims.iter().any(|claim| claim.has_worker);
+        if !has_workers || self.evictions_read_at.elapsed() < EVICTIONS_INTERVAL {
+            return;
+        }
+        self.evictions_read_at = Instant::now();
+        for event in self.api.evictions().await {
+            let pod = event["involvedObject"]["name"].as_str().unwrap_or_default();
+            if let Some(history) = self.started.get_mut(pod) {
+                history.note_eviction(&event);
+            }
+        }
     }
 
     fn report_without_pod(&self, claim: &Claim, outage: Option<&Failure>) -> Option<ClaimReport> {

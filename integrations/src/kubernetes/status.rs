@@ -46,6 +46,7 @@ const OUTPUT_BYTES_MAX: usize = 800;
 pub(super) struct History {
     last: Option<ClaimReport>,
     stop_cause: Option<String>,
+    eviction: Option<String>,
     started_since: Option<Instant>,
     worker_runs_since: Option<Instant>,
     deleted_since: Option<Instant>,
@@ -53,7 +54,7 @@ pub(super) struct History {
 
 impl History {
     pub(super) fn report(&mut self, pod: &Value, has_worker: bool, now: Instant) -> ClaimReport {
-        let cause = stop_cause(pod).or(self.passed_deadline(pod, now));
+        let cause = stop_cause(pod).or(self.passed_deadline(pod, now)).or(self.eviction.clone());
         self.stop_cause = cause.clone().or(self.stop_cause.take());
         let is_abandoned = is_deleted(pod) && (!has_worker || self.is_overdue(pod, now));
         let report = match self.end(pod, is_abandoned) {
@@ -69,9 +70,14 @@ impl History {
         self.last.insert(report).clone()
     }
 
+    pub(super) fn note_eviction(&mut self, event: &Value) {
+        self.eviction = Some(describe_cause(event));
+    }
+
     pub(super) fn report_missing(&self) -> ClaimReport {
         self.last.clone().filter(|last| last.state != ClaimState::Live).unwrap_or_else(|| {
-            let cause = self.stop_cause.as_ref().map(|cause| format!(": {cause}")).unwrap_or_default();
+            let cause = self.stop_cause.as_ref().or(self.eviction.as_ref());
+            let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
             ClaimReport::new(ClaimState::Vanished, format!("its pod was deleted{cause}"))
         })
     }
@@ -254,8 +260,11 @@ fn obstacle(container: &Value) -> Option<(FaultKind, String)> {
 fn stop_cause(pod: &Value) -> Option<String> {
     let status = &pod["status"];
     let mut sources = [status].into_iter().chain(condition(status, "DisruptionTarget", "True"));
-    let source = sources.find(|source| !text(&source["reason"]).is_empty())?;
-    Some(format!("{} ({})", text(&source["message"]).trim(), text(&source["reason"])).trim_start().to_owned())
+    sources.find(|source| !text(&source["reason"]).is_empty()).map(describe_cause)
+}
+
+fn describe_cause(source: &Value) -> String {
+    format!("{} ({})", text(&source["message"]).trim(), text(&source["reason"])).trim_start().to_owned()
 }
 
 fn subject(pod: &Value) -> String {

@@ -29,7 +29,10 @@
 ---
 {{ include "orc.account" (dict
   "root" $ "name" $name "namespace" $namespace
-  "rules" (list (dict "resources" (list "pods" "secrets") "verbs" (list "create" "list" "delete")))
+  "rules" (list
+    (dict "resources" (list "pods" "secrets") "verbs" (list "create" "list" "delete"))
+    (dict "resources" (list "events") "verbs" (list "list"))
+  )
 ) }}
 ---
 # No pod reaches the services of a job.

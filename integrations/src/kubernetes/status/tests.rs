@@ -126,6 +126,15 @@ fn a_stopping_pod_says_why_while_its_worker_drains() {
 }
 
 #[test]
+fn a_soft_eviction_is_named_before_the_status_of_its_pod_has_it() {
+    let mut history = History::default();
+    history.note_eviction(&json!({ "reason": "Evicted", "message": "Low on memory. " }));
+    assert_eq!(history.report_missing().message, "its pod was deleted: Low on memory. (Evicted)");
+    let report = history.report(&pod(&[running("worker")]), true, Instant::now());
+    assert_eq!(report.message, "its pod job-1 on m is stopping: Low on memory. (Evicted)");
+}
+
+#[test]
 fn a_pod_whose_worker_has_not_connected_says_why() {
     let unplaced = json!([{ "type": "PodScheduled", "status": "False", "message": "Insufficient memory" }]);
     let new = with(pod(&[]), "spec", &json!({ "nodeName": null }));

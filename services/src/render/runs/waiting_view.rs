@@ -95,7 +95,7 @@ impl WaitContext {
                 };
                 Some(WaitingFor { until, ..reason("timer", detail) })
             }
-            TaskStatus::Running => of_absence(task),
+            TaskStatus::Running => of_absence(task, &self.components),
             TaskStatus::Completed | TaskStatus::Failed | TaskStatus::Cancelled | TaskStatus::TimedOut => None,
         }
     }
@@ -323,7 +323,7 @@ fn of_wake(task: &Task) -> WaitingFor {
 }
 
 /// Explains that the cluster does not know whether an attempt has ended.
-fn of_absence(task: &Task) -> Option<WaitingFor> {
+fn of_absence(task: &Task, components: &[Arc<Component>]) -> Option<WaitingFor> {
     let (absence, worker) = (task.absence.as_ref()?, &task.assignment.as_ref()?.component);
     let release =
         task.id.step().map(|(run, _)| format!("; once it has ended, `orc runs release {run}` gives it up"));
@@ -336,7 +336,11 @@ fn of_absence(task: &Task) -> Option<WaitingFor> {
         }
     };
     let fault = if absence.former.is_some() { "was replaced by another process" } else { "does not report" };
-    let detail = format!("its worker {worker} {fault}, and may still be executing it: {detail}");
+    let claim = components.iter().find(|one| one.id == *worker).and_then(|one| one.claim.as_deref());
+    let report = claim.and_then(|claim| claim.report.as_ref()).filter(|report| !report.message.is_empty());
+    let aside =
+        report.map(|report| format!(" (the pool's last report: {})", report.message)).unwrap_or_default();
+    let detail = format!("its worker {worker} {fault}{aside}, and may still be executing it: {detail}");
     Some(WaitingFor {
         on: vec![worker.to_string()],
         until: absence.until.map(time),
