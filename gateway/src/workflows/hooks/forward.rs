@@ -27,9 +27,14 @@ pub(super) async fn to_runs(
     gateway.cluster.read_barrier().await?;
     let runs = gateway.cluster.inspect(move |state: &State| state.members_of(&workflow, &wanted)).await?;
     let (of_delivery, mut reached, mut refusal) = (delivery.idempotency(name), Vec::new(), None);
+    // A body that is too large for a signal is no error if the group has no run.
+    let signal = match &forward.signal {
+        Some(name) if !runs.is_empty() => Some((name.clone(), signal_data(delivery)?)),
+        _ => None,
+    };
     for &run in &runs {
-        let command = match forward.signal.clone() {
-            Some(name) => Command::SignalRun { run, name, data: signal_data(delivery)? },
+        let command = match signal.clone() {
+            Some((name, data)) => Command::SignalRun { run, name, data },
             None => {
                 Command::CancelRun { run, reason: format!("cancelled by the hook {}", delivery.hook).into() }
             }
