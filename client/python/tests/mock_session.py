@@ -40,14 +40,14 @@ class MockCluster:
 
     def __init__(self):
         self._sockets, self._ended, self.errors = queue.SimpleQueue(), threading.Event(), []
-        self.refusals = []
+        self.refusals, self.refusal_body = [], "no"
         self._server = serve(self._hold, "127.0.0.1", 0, process_request=self._refuse)
         self.url = f"127.0.0.1:{self._server.socket.getsockname()[1]}"
         self._threads = [threading.Thread(target=self._server.serve_forever)]
         self._threads[0].start()
 
     def _refuse(self, socket, _request):
-        return socket.respond(self.refusals.pop(0), "no") if self.refusals else None
+        return socket.respond(self.refusals.pop(0), self.refusal_body) if self.refusals else None
 
     def _hold(self, socket):
         self._sockets.put(socket)

@@ -219,6 +219,16 @@ def test_a_proxy_that_refuses_for_a_while_ends_no_attempt(cluster):
     assert (cluster.accept().hello["held"], cluster.refusals) == ([ATTEMPT], [])
 
 
+def test_an_expired_token_ends_no_running_attempt(cluster):
+    session = cluster.start(endless, follow_leader=False).welcome()
+    session.send("task", **ATTEMPT, action="endless", payload=1)
+    assert session.receive()["type"] == "heartbeat"
+    cluster.refusal_body = '{"status": 401, "code": "UNAUTHENTICATED", "detail": "expired", "retryable": false}'
+    cluster.refusals.append(401)
+    session.socket.close()
+    assert (cluster.accept().hello["held"], cluster.refusals) == ([ATTEMPT], [])
+
+
 def test_run_leaves_the_event_loop_of_the_thread_alone(cluster):
     cluster.worker = worker = Worker(nodes=cluster.url)
 

@@ -41,6 +41,10 @@ impl HeldAttempts {
         self.attempts.is_empty()
     }
 
+    pub(super) fn has_running(&self) -> bool {
+        self.attempts.values().any(|attempt| matches!(attempt.stage, Stage::Running { .. }))
+    }
+
     /// The attempts to list in the `hello` message. The cluster treats unlisted attempts as lost.
     pub(super) fn refs(&self) -> Vec<AttemptRef> {
         self.attempts

@@ -192,7 +192,10 @@ impl Runtime {
                     }
                     outage = Outage::begin();
                 }
-                Err(LinkError::Refused(problem)) => return Err(WorkerError::Refused(problem)),
+                // The end of a token stops no attempt, and the token file may get a new one meanwhile.
+                Err(LinkError::Refused(problem)) if problem.status != 401 || !self.held.has_running() => {
+                    return Err(WorkerError::Refused(problem));
+                }
                 Err(LinkError::Blocked(problem)) if is_first => return Err(WorkerError::Refused(problem)),
                 Err(LinkError::Bye(ByeReason::Superseded)) => return Err(WorkerError::Superseded),
                 Err(error) => {

@@ -89,6 +89,10 @@ export class Attempt {
     this.#log = new AttemptLog(outlet, this.ref);
   }
 
+  get isRunning() {
+    return !this.#isOver;
+  }
+
   /**
    * @param {TaskHandler} handler
    * @param {NodeMessage} order

@@ -130,7 +130,8 @@ export class PollLink {
     const { receive } = this.#options;
     if (type === 'ack' || type === 'nack') receive({ type: 'settled', messageId, token, stale: true });
     if (type !== 'complete' && type !== 'fail') return;
-    if (isRefusal(error) && !isFromProxy(error)) this.#answer('refused', taskId, token);
+    const isAboutResult = isRefusal(error) && !isFromProxy(error) && !hasCode(error, 'UNAUTHENTICATED');
+    if (isAboutResult) this.#answer('refused', taskId, token);
     else receive({ type: 'retry', taskId, token, retryAfter: RESEND_PAUSE });
   }
 

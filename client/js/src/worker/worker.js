@@ -442,10 +442,12 @@ export class Worker {
 
   /**
    * Whether connecting again cannot help. Before the first session, a strange answer means a wrong address.
-   * After it, the refusal of a proxy is an outage.
+   * After it, the refusal of a proxy is an outage. So is the end of the token while an attempt runs.
    * @param {unknown} error
    */
   #isFinal(error) {
+    const lacksToken = error instanceof OrcError && error.status === 401;
+    if (lacksToken && [...this.#attempts.values()].some((attempt) => attempt.isRunning)) return false;
     const isStrange = !(error instanceof OrcError) || hasCode(error, 'DECODE');
     return this.#hasHadSession ? isRefusal(error) && !isFromProxy(error) : isRefusal(error) || isStrange;
   }

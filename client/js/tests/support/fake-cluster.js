@@ -26,6 +26,8 @@ class FakeNode {
   isFrozen = false;
   /** A number is the HTTP status with which a proxy answers. */
   refusesSessions = false;
+  /** The body of a refusal that the node itself sends. */
+  problem = '';
   #cluster;
 
   constructor(cluster, name) {
@@ -39,8 +41,9 @@ class FakeNode {
       socket.on('error', () => {});
       if (!this.refusesSessions) return this.sessions.push(new Session(this, request, socket));
       this.refusedCount++;
-      if (this.refusesSessions === true) socket.destroy();
-      else socket.end(`HTTP/1.1 ${this.refusesSessions} Refused\r\ncontent-length: 0\r\n\r\n`);
+      if (this.refusesSessions === true) return socket.destroy();
+      const head = `HTTP/1.1 ${this.refusesSessions} Refused\r\ncontent-length: ${this.problem.length}`;
+      socket.end(`${head}\r\n\r\n${this.problem}`);
     });
     return Object.assign(this, await listen(t, server));
   }

@@ -54,6 +54,13 @@ describe('a worker with several addresses', { ...BOUNDED, concurrency: 2 }, () =
     assert.equal(b.refusedCount, 1);
   });
 
+  scenario('keeps its attempt while its token has expired', async ({ b, c, session }) => {
+    b.refusesSessions = 401;
+    b.problem = JSON.stringify({ status: 401, code: 'UNAUTHENTICATED', detail: 'expired', retryable: false });
+    session.cut();
+    assert.deepEqual((await c.session()).hello.held, [ATTEMPT]);
+  });
+
   scenario('starts at the leader, and moves to the next one with its attempt', async (stage) => {
     const { a, b, c, session, hold, elect } = stage;
     assert.deepEqual([b.sessions.length, session.query], [1, '?follow=leader']);

@@ -85,6 +85,9 @@ class Attempts:
     def __len__(self) -> int:
         return len(self._held)
 
+    def has_running(self) -> bool:
+        return any(attempt.result is None for attempt in self._held.values())
+
     def references(self) -> list[dict[str, Any]]:
         """Returns the `held` field of `hello`."""
         return [reference(attempt.id) for attempt in self._held.values()]

@@ -98,7 +98,9 @@ class Runtime:
             except OrcError as error:
                 # The refusal of a proxy that has worked is an outage.
                 is_from_proxy = error.status == 426 or error.code == f"HTTP_{error.status}"
-                if not error.retryable and not (is_from_proxy and self.connected.done()):
+                # The end of a token stops no attempt, and the token file may get a new one meanwhile.
+                awaits_token = error.status == 401 and self._attempts.has_running()
+                if not (error.retryable or awaits_token or (is_from_proxy and self.connected.done())):
                     raise
                 self.last_failure = error
             began, self._session_began, now = self._session_began, None, time.monotonic()
