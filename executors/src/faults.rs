@@ -155,7 +155,7 @@ impl Guarded {
             return async move { crate::checkpoint::seal::store(&ctx, &workdir).await }.boxed();
         }
         async move {
-            workspaces.record_attempt(&ctx).map_err(|error| logged(&ctx, error))?;
+            let record = workspaces.record_attempt(&ctx).map_err(|error| logged(&ctx, error))?;
             let (space, began, room) = (workspaces.space(), Instant::now(), workspaces.room());
             if let Some(notice) = ctx.setup().and_then(|setup| setup.workspace.as_ref()?.notice.as_ref()) {
                 ctx.log_to(&LogStream::System, notice.clone());
@@ -163,16 +163,17 @@ impl Guarded {
             if let Some(order) = ctx.setup().and_then(|setup| setup.workspace.as_ref()) {
                 space.update_cause(&order.id, order.repeatable);
             }
+            let work = || crate::process::recorded_in(record, inner.run(ctx.clone(), payload));
             let result = match space.measure() {
                 Level::Full => Err(TaskError::new(WORKER_UNFIT, "the worker's disk is full")),
                 level if matches!(ctx.action(), "run" | "agent") => {
                     let guard = ReserveGuard { ctx: &ctx, workspaces: &workspaces, began, level, room };
-                    let Some(result) = guard.watch(inner.run(ctx.clone(), payload)).await else {
+                    let Some(result) = guard.watch(work()).await else {
                         return Err(logged(&ctx, disk_full(space, DISK_FULL, "this job took its reserve")));
                     };
                     result
                 }
-                _ => inner.run(ctx.clone(), payload).await,
+                _ => work().await,
             };
             if result.is_err() {
                 crate::process::confirm_result().await;

@@ -168,15 +168,14 @@ impl Workspaces {
         spawn_blocking(measure).await.unwrap_or(true)
     }
 
-    /// Fails if the root was deleted, and another worker has claimed its place.
-    pub(crate) fn record_attempt(&self, ctx: &TaskCtx) -> Result<(), TaskError> {
+    /// Returns the path of the record. Fails if the root was deleted, and another worker has claimed its place.
+    pub(crate) fn record_attempt(&self, ctx: &TaskCtx) -> Result<PathBuf, TaskError> {
         if self.0.lock_again().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
             let root = self.0.root.path.display();
             let message = format!("{root} was deleted, and another worker uses it now: restart this worker");
             return Err(TaskError::new(crate::faults::WORKER_UNFIT, message));
         }
-        self.0.attempts.add(ctx);
-        Ok(())
+        Ok(self.0.attempts.add(ctx))
     }
 
     pub(crate) fn disk_id(&self) -> &str {
@@ -184,7 +183,8 @@ impl Workspaces {
     }
 
     /// Locks a root inside `base`, and starts a Tokio task that removes expired workspaces. `worker` is the
-    /// worker's fixed name, if it has one. A restarted worker gets its earlier root.
+    /// worker's fixed name, if it has one. A restarted worker gets its earlier root, and waits here until
+    /// the processes of its earlier steps have ended.
     ///
     /// # Errors
     /// Returns an error if the folder cannot be written or locked.
@@ -192,6 +192,7 @@ impl Workspaces {
         let (folder, worker, nodes) = (base.to_owned(), worker.map(str::to_owned), client.nodes().to_vec());
         let claim = spawn_blocking(move || Claim::new(&folder, worker, nodes)).await?;
         let claim = Arc::new(claim.map_err(about(base))?);
+        claim.attempts.end_left().await;
         claim.space.measure();
         tokio::spawn(space::watch(Arc::downgrade(&claim), client.clone()));
         tokio::spawn(clean_up(Arc::downgrade(&claim), client));
@@ -277,9 +278,10 @@ impl Workspaces {
 
 impl Claim {
     fn new(base: &Path, worker: Option<String>, nodes: Vec<String>) -> io::Result<Self> {
-        DirBuilder::new().recursive(true).mode(0o700).create(base)?;
+        create_private(base)?;
         let base = base.canonicalize()?;
-        let (_turn, free) = free_roots(&base)?;
+        let turn = Turn::take(&base)?;
+        let free = turn.free_roots();
         let rank = |root: &Root| {
             let (same_cluster, is_empty) = (root.disk.serves(&nodes), root.is_empty());
             let is_own = root.disk.worker == worker && (same_cluster || worker.is_some()) && !root.is_copy();
@@ -301,12 +303,7 @@ impl Claim {
             }
         };
         let root = Root { path, disk: Disk { id, worker, nodes, birthmark: None }, pod: None };
-        // The worker must start on a full disk, because it frees that disk.
-        root.write().or_else(|error| {
-            if error.kind() == io::ErrorKind::StorageFull && root.path.is_dir() { Ok(()) } else { Err(error) }
-        })?;
-        let lock = File::open(&root.path)?;
-        lock.try_lock()?;
+        let lock = turn.claim(&root)?;
         Ok(Self {
             attempts: attempts::Records::take_over(&root.path),
             copies: Copies::in_base(&base),
@@ -325,35 +322,59 @@ impl Claim {
         if fs::metadata(path).is_ok_and(|found| (found.dev(), found.ino()) == (held.dev(), held.ino())) {
             return Ok(());
         }
-        DirBuilder::new().recursive(true).mode(0o700).create(&self.base)?;
-        let (_turn, _) = free_roots(&self.base)?;
-        DirBuilder::new().recursive(true).mode(0o700).create(path)?;
-        let folder = File::open(path)?;
-        folder.try_lock()?;
-        *lock = folder;
-        self.root.write()
+        create_private(&self.base)?;
+        *lock = Turn::take(&self.base)?.claim(&self.root)?;
+        Ok(())
     }
 
     /// Lists the workspaces of this worker, and those of the cluster's stopped workers in the same base.
     fn stock(&self) -> Vec<(Root, BTreeSet<String>)> {
-        let mut roots = free_roots(&self.base).map(|(_, free)| free).unwrap_or_default();
+        let mut roots = Turn::take(&self.base).map(|turn| turn.free_roots()).unwrap_or_default();
         roots.retain(|root| root.disk.serves(&self.root.disk.nodes));
         roots.push(self.root.clone());
         roots.iter().map(|root| (root.clone(), folder_names(&root.path).collect())).collect()
     }
 }
 
-/// Lists the roots that no worker has locked. No other worker can claim one while the returned file is open.
-fn free_roots(base: &Path) -> io::Result<(File, Vec<Root>)> {
-    let turn = File::open(base)?;
-    turn.lock()?;
-    let read = |name: String| {
-        let path = base.join(name);
-        Lock(File::open(&path).ok()?).0.try_lock().ok()?;
-        let disk = serde_json::from_slice(&fs::read(path.join(DISK_FILE)).ok()?).ok()?;
-        Some(Root { path, disk, pod: None })
-    };
-    Ok((turn, folder_names(base).filter_map(read).collect()))
+/// The lock of a base folder. No other worker can claim a root while this value exists.
+struct Turn {
+    base: PathBuf,
+    _lock: Lock,
+}
+
+impl Turn {
+    fn take(base: &Path) -> io::Result<Self> {
+        let folder = File::open(base)?;
+        folder.lock()?;
+        Ok(Self { base: base.to_owned(), _lock: Lock(folder) })
+    }
+
+    /// Lists the roots that no worker has locked.
+    fn free_roots(&self) -> Vec<Root> {
+        let read = |name: String| {
+            let path = self.base.join(name);
+            Lock(File::open(&path).ok()?).0.try_lock().ok()?;
+            let disk = serde_json::from_slice(&fs::read(path.join(DISK_FILE)).ok()?).ok()?;
+            Some(Root { path, disk, pod: None })
+        };
+        folder_names(&self.base).filter_map(read).collect()
+    }
+
+    /// Creates and locks a root. Returns its lock, or `WouldBlock` if another worker has it.
+    fn claim(self, root: &Root) -> io::Result<File> {
+        create_private(&root.path)?;
+        let lock = File::open(&root.path)?;
+        lock.try_lock()?;
+        match root.write() {
+            // The worker must start on a full disk, because it frees that disk.
+            Err(error) if error.kind() != io::ErrorKind::StorageFull => Err(error),
+            _ => Ok(lock),
+        }
+    }
+}
+
+fn create_private(folder: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
 
 fn folder_names(parent: &Path) -> impl Iterator<Item = String> {
@@ -448,7 +469,7 @@ impl Root {
     }
 
     fn write(&self) -> io::Result<()> {
-        DirBuilder::new().recursive(true).mode(0o700).create(&self.path)?;
+        create_private(&self.path)?;
         let mut file = tempfile::NamedTempFile::new_in(&self.path)?;
         // An overlay file system replaces a folder of its image at the first write, so the mark is read afterwards.
         let disk = Disk { birthmark: birthmark(&self.path), ..self.disk.clone() };

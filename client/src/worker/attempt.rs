@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use tokio::time::timeout;
+use tokio::time::sleep;
 
 use super::handler::{StopHandle, StopReason, TaskCtx, TaskError, TaskHandler};
 use super::wait_reports;
@@ -103,16 +103,24 @@ async fn supervise(
         result = &mut work => return result.unwrap_or_else(|panic| Err(panicked(panic.as_ref()))),
         () = at_deadline => stop.stop(StopReason::Deadline),
     }
-    let late = timeout(grace, work).await;
+    let after_grace = async {
+        sleep(grace).await;
+        ctx.await_delays().await;
+    };
+    let late = tokio::select! {
+        biased;
+        result = work => Some(result),
+        () = after_grace => None,
+    };
     match (stop.stopped().await, late) {
         (StopReason::Cancelled(reason), late) => {
-            if let Ok(Ok(Ok(output))) = late {
+            if let Some(Ok(Ok(output))) = late {
                 ctx.leave_result(output);
             }
             Err(TaskError::cancelled(reason))
         }
-        (StopReason::Deadline, Ok(Ok(Ok(output)))) => Ok(output),
-        (StopReason::Deadline, Ok(Ok(Err(error)))) if error.is_parked() => Err(error),
+        (StopReason::Deadline, Some(Ok(Ok(output)))) => Ok(output),
+        (StopReason::Deadline, Some(Ok(Err(error)))) if error.is_parked() => Err(error),
         (StopReason::Deadline, _) => {
             Err(TaskError::new(codes::TASK_TIMEOUT, "the attempt did not end before its deadline"))
         }

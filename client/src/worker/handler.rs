@@ -158,6 +158,8 @@ pub struct TaskCtx {
     pub(crate) values: Option<MemoryValues>,
     report: Arc<Mutex<Report>>,
     acknowledgement: Acknowledgement,
+    /// Each receiver is a value of [`TaskCtx::delay_result`].
+    delays: watch::Sender<()>,
 }
 
 /// The values that a handler reports in addition to its result.
@@ -204,6 +206,7 @@ impl TaskCtx {
                 values: None,
                 report,
                 acknowledgement: Acknowledgement::default(),
+                delays: watch::Sender::new(()),
             },
             StopHandle(Arc::new(sender)),
         )
@@ -251,6 +254,17 @@ impl TaskCtx {
     /// When a stopped handler is dropped, if the node has set a grace. The rest of the time is for the result.
     pub(super) fn dropped_after(&self) -> Option<Duration> {
         self.grace.map(|grace| self.grace() + Duration::from_millis(grace.report) * 3 / 4)
+    }
+
+    /// A stopped handler is not dropped while the returned value exists, even after its grace. Use it for work that
+    /// cannot be stopped, because the cluster takes the result as proof that the attempt has ended.
+    #[must_use]
+    pub fn delay_result(&self) -> impl Send + Sync + use<> {
+        self.delays.subscribe()
+    }
+
+    pub(super) async fn await_delays(&self) {
+        self.delays.closed().await;
     }
 
     /// The parent for the handler's own spans. `None` if the task is not part of a trace.

@@ -4,6 +4,7 @@
 
 mod access;
 mod folder;
+mod groups;
 mod init;
 mod lines;
 mod lookup;
@@ -34,6 +35,7 @@ pub(crate) use access::without_password;
 pub(crate) use folder::{
     ABANDONED_AGE_MIN, Folder, PREFIX as FOLDER_PREFIX, remove_abandoned, remove_unused,
 };
+pub(crate) use groups::recorded_in;
 pub use init::supervise_if_first_process;
 pub(crate) use lines::OutputLog;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -44,7 +46,7 @@ pub(crate) use remote::{KILLED, RemoteEnd, relay_until_exit, supervise_remote};
 use streams::Exit;
 use tail::{Reader, Tail};
 use tree::Tree;
-pub(crate) use tree::kill_left;
+pub(crate) use tree::end_left;
 pub(crate) use witness::confirm_result;
 pub use witness::{exit_if_terminated_with_children, signal_mask_has};
 
@@ -225,6 +227,7 @@ pub(crate) async fn supervise<D: Future<Output = Result<(), TaskError>>>(
             (status.map_err(|error| TaskError::new("WAIT_FAILED", error.to_string()))?, None)
         }
         Err(error) => {
+            let _delay = ctx.delay_result();
             let shutdown = async {
                 if program.is_interrupted_first && !ctx.is_lost() {
                     tree.interrupt();
@@ -240,6 +243,7 @@ pub(crate) async fn supervise<D: Future<Output = Result<(), TaskError>>>(
                 log_kill(ctx);
             }
             tree.kill().await;
+            await_survivors(&tree, ctx).await;
             match timeout(OUTPUT_GRACE, child.wait()).await {
                 Ok(Ok(status)) => (status, Some(error)),
                 Ok(Err(_)) | Err(_) => return Err(error.into()),
@@ -269,6 +273,18 @@ fn log_kill(ctx: &TaskCtx) {
     let line =
         format!("Killed the program after {:?}: raise `cancelGrace` if it needs longer to stop", ctx.grace());
     ctx.log_to(&LogStream::System, line);
+}
+
+/// The result of a stopped attempt frees its concurrency group, so it must not precede the end of any process.
+async fn await_survivors(tree: &Tree, ctx: &TaskCtx) {
+    let survivors = tree.survivors();
+    if survivors.is_empty() || groups::current_record().is_none() {
+        return;
+    }
+    let line =
+        format!("Waiting for the processes {survivors:?}, which the worker cannot kill: end them by hand");
+    ctx.log_to(&LogStream::System, line);
+    ctx.alive_while(tree.wait_until_empty()).await;
 }
 
 /// Reads the rest of an ended program's output.

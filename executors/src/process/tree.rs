@@ -2,16 +2,20 @@
 //!
 //! The attempt's processes are recognized in three ways: by process group, by parent, or by a marker variable
 //! in their initial environment. The marker catches processes that left the group with `setsid` or a double
-//! fork. A process that escapes all three checks can be found only with elevated privileges.
+//! fork. A process that escapes all three checks can be found only with elevated privileges. A process of another
+//! user cannot be killed, so the worker can only wait for it.
 
 use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io::Read;
+use std::path::Path;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, getpgid, kill_process, kill_process_group};
 use tokio::process::Child;
 use tokio::time::sleep;
+
+use super::groups::{Groups, current_record};
 
 /// The environment variable that marks the processes of an attempt.
 pub(super) const MARKER: &str = "ORC_TASK_TOKEN";
@@ -24,6 +28,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The processes of one attempt. They are killed when this value is dropped.
 pub(super) struct Tree {
     group: Pid,
+    /// The groups in which members were seen.
+    groups: Groups,
     marker: Vec<u8>,
     /// An older process cannot have inherited the marker.
     started_at: u64,
@@ -36,8 +42,11 @@ impl Tree {
         let id = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
         let group = id.expect("a child that was not awaited has an id, which is also the id of its group");
         let started_at = Process::read(group).map_or(0, |process| process.started_at);
+        let mut groups = Groups::new(current_record());
+        groups.add(group);
         Self {
             group,
+            groups,
             marker: format!("{MARKER}={marker}").into_bytes(),
             started_at,
             empty: false,
@@ -46,7 +55,7 @@ impl Tree {
     }
 
     /// Sends SIGTERM to each process once. Many tools skip their cleanup after a second signal.
-    pub(super) fn terminate(&self) {
+    pub(super) fn terminate(&mut self) {
         if self.signal_sandbox(Signal::TERM) {
             return;
         }
@@ -81,7 +90,12 @@ impl Tree {
         }
     }
 
-    /// Kills all processes and waits until none is left.
+    /// The processes that [`Self::kill`] has not ended.
+    pub(super) fn survivors(&self) -> Vec<i32> {
+        if self.empty { Vec::new() } else { numbers(&self.members()) }
+    }
+
+    /// Kills all processes and waits until none is left, for about a second at most.
     pub(super) async fn kill(&mut self) {
         for _ in 0..ROUNDS_MAX {
             let members = self.members();
@@ -95,9 +109,12 @@ impl Tree {
         tracing::error!(members = self.members().len(), "processes survive SIGKILL");
     }
 
-    fn signal(&self, members: &HashSet<Pid>, signal: Signal) {
+    fn signal(&mut self, members: &HashSet<Pid>, signal: Signal) {
+        for &member in members {
+            self.groups.add(member);
+        }
         // Signal the whole process group first, to reach processes that were forked after `members` was
-        // collected. Errors are ignored, because they mean that a process has already exited.
+        // collected. An error means that a process has already exited, or belongs to another user.
         kill_process_group(self.group, signal).ok();
         for &member in members {
             kill_process(member, signal).ok();
@@ -105,47 +122,70 @@ impl Tree {
     }
 
     fn members(&self) -> HashSet<Pid> {
-        let processes = Process::all();
-        let is_marked =
-            |process: &Process| process.started_at >= self.started_at && process.has_marker(&self.marker);
-        let mut members: HashSet<Pid> = processes
-            .iter()
-            .filter(|process| process.group == Some(self.group) || is_marked(process))
-            .map(|process| process.pid)
-            .collect();
-        loop {
-            let known = members.len();
-            let parents = members.clone();
-            let is_child =
-                |process: &&Process| process.parent.is_some_and(|parent| parents.contains(&parent));
-            members.extend(processes.iter().filter(is_child).map(|process| process.pid));
-            if members.len() == known {
-                return members;
-            }
+        let all = Process::all();
+        with_descendants(&all, |process| {
+            process.group == Some(self.group)
+                || self.groups.contain(process, &all)
+                || (process.started_at >= self.started_at && process.has_marker(&self.marker))
+        })
+    }
+}
+
+fn with_descendants(all: &[Process], is_member: impl Fn(&Process) -> bool) -> HashSet<Pid> {
+    let mut members: HashSet<Pid> =
+        all.iter().filter(|process| is_member(process)).map(|process| process.pid).collect();
+    loop {
+        let parents = members.clone();
+        let is_child = |process: &&Process| process.parent.is_some_and(|parent| parents.contains(&parent));
+        members.extend(all.iter().filter(is_child).map(|process| process.pid));
+        if members.len() == parents.len() {
+            return members;
         }
     }
 }
 
-/// Kills the processes of an attempt whose worker is gone. `attempt` is the beginning of their marker.
-#[expect(clippy::disallowed_methods, reason = "the caller runs on a blocking thread")]
-pub(crate) fn kill_left(attempt: &str) {
+fn numbers(processes: &HashSet<Pid>) -> Vec<i32> {
+    let mut numbers: Vec<i32> = processes.iter().map(|pid| pid.as_raw_nonzero().get()).collect();
+    numbers.sort_unstable();
+    numbers
+}
+
+/// Kills the processes of an attempt whose worker is gone, and waits for those that it cannot kill. `attempt` is the
+/// beginning of their marker.
+pub(crate) async fn end_left(attempt: &str, record: &Path) {
     let marker = format!("{MARKER}={attempt}.").into_bytes();
-    for _ in 0..ROUNDS_MAX {
-        let is_marked = |process: &Process| process.has_variable(|variable| variable.starts_with(&marker));
-        let left = Vec::from_iter(Process::all().into_iter().filter(is_marked));
-        if left.is_empty() {
-            return;
-        }
-        for process in left {
-            // The attempt's first process leads its group, which also has the processes without the marker.
+    let mut groups = Groups::new(Some(record.to_owned()));
+    let mut round = 0_u32;
+    loop {
+        let all = Process::all();
+        let mut left =
+            with_descendants(&all, |process| process.has_variable(|variable| variable.starts_with(&marker)));
+        left.iter().for_each(|member| groups.add(*member));
+        for process in all.iter().filter(|process| left.contains(&process.pid)) {
+            // A leader's group also has the processes without the marker.
             if process.group == Some(process.pid) {
                 kill_process_group(process.pid, Signal::KILL).ok();
             }
             kill_process(process.pid, Signal::KILL).ok();
         }
-        std::thread::sleep(POLL_INTERVAL);
+        // The watchdog may still add groups. They get no signal, because a stranger may have their id by now.
+        let recorded = Groups::read(record);
+        left.extend(with_descendants(&all, |process| recorded.contain(process, &all)));
+        if left.is_empty() {
+            return;
+        }
+        if round == ROUNDS_MAX {
+            tracing::warn!(
+                attempt,
+                processes = ?numbers(&left),
+                record = %record.display(),
+                "an earlier step has left processes that this worker cannot kill, so it connects only after their end: \
+                 end them, or delete the record if they are harmless"
+            );
+        }
+        round = round.saturating_add(1);
+        sleep(if round > ROUNDS_MAX { POLL_INTERVAL * 50 } else { POLL_INTERVAL }).await;
     }
-    tracing::error!(attempt, "processes of an earlier worker survive SIGKILL");
 }
 
 impl Drop for Tree {
@@ -161,12 +201,12 @@ impl Drop for Tree {
 }
 
 /// A process that has not exited.
-struct Process {
-    pid: Pid,
+pub(super) struct Process {
+    pub(super) pid: Pid,
     parent: Option<Pid>,
-    group: Option<Pid>,
+    pub(super) group: Option<Pid>,
     /// In clock ticks since the machine started.
-    started_at: u64,
+    pub(super) started_at: u64,
 }
 
 impl Process {
@@ -179,7 +219,7 @@ impl Process {
 
     /// Parses `/proc/<pid>/stat`: `pid (name) state parent group ...`, where the name may contain any
     /// character.
-    fn read(pid: Pid) -> Option<Self> {
+    pub(super) fn read(pid: Pid) -> Option<Self> {
         // One read returns all needed fields. `fs::read` takes seven calls for a file without a size.
         let mut stat = [0; 1024];
         let length = File::open(format!("/proc/{}/stat", pid.as_raw_nonzero())).ok()?.read(&mut stat).ok()?;

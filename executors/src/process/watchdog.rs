@@ -10,6 +10,7 @@ use std::process::Stdio;
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, ChildStdin, Command};
 
+use super::groups::current_record;
 use super::tree::MARKER;
 
 /// Dropping this value ends the watchdog without a cleanup. The order of the fields ensures that the shell is
@@ -27,7 +28,7 @@ impl Watchdog {
         // Passing the script in a variable keeps the output of `ps` readable.
         command.env_clear().env("SCRIPT", include_str!("watchdog.sh"));
         command.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
-        command.args(["-c", "eval \"$SCRIPT\"", "orc-watchdog"]).arg(folder);
+        command.args(["-c", "eval \"$SCRIPT\"", "orc-watchdog"]).arg(folder).args(current_record());
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         // In its own process group, the shell survives a signal to the worker's group.
         let shell = command.process_group(0).kill_on_drop(true).spawn();

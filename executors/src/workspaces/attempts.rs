@@ -1,7 +1,8 @@
-//! Records the attempts of a worker in its root, as empty files, for as long as the cluster may wait for them.
+//! Records the attempts of a worker in its root, as files, for as long as the cluster may wait for them.
 //!
 //! The cluster takes a new worker on the same disk as proof that the attempts of the old one have ended. A root with such
-//! a file therefore keeps its id, and its next worker first kills the processes that those attempts have left.
+//! a file therefore keeps its id, and its next worker first ends the processes that those attempts have left. The
+//! file names their process groups.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,26 +20,31 @@ pub(super) struct Records {
 }
 
 impl Records {
-    /// Kills the processes of earlier workers, in case their watchdogs were killed too. Blocks until they are gone.
     pub(super) fn take_over(root: &Path) -> Self {
-        let left = Vec::from_iter(left_in(root));
-        for attempt in &left {
-            crate::process::kill_left(attempt);
-        }
-        Self { root: root.to_owned(), left: Mutex::new(left) }
+        Self { root: root.to_owned(), left: Mutex::new(left_in(root).collect()) }
     }
 
-    /// On a full disk there is no record. After a crash, the cluster then waits for a person instead.
-    pub(super) fn add(&self, ctx: &TaskCtx) {
+    /// Returns once the processes of earlier workers are gone. Their watchdogs may have been killed too.
+    pub(super) async fn end_left(&self) {
+        let left = self.left.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        for attempt in left {
+            crate::process::end_left(&attempt, &self.root.join(format!("{PREFIX}{attempt}"))).await;
+        }
+    }
+
+    /// Returns the path of the record. A full disk has none. After a crash, the cluster then waits for a person instead.
+    pub(super) fn add(&self, ctx: &TaskCtx) -> PathBuf {
         let left = std::mem::take(&mut *self.left.lock().unwrap_or_else(PoisonError::into_inner));
         for attempt in left {
             fs::remove_file(self.root.join(format!("{PREFIX}{attempt}"))).ok();
         }
         let path = self.root.join(format!("{PREFIX}{}.{}", ctx.task_id(), ctx.token()));
         fs::write(&path, "").ok();
+        let record = path.clone();
         ctx.on_acknowledged(move || {
-            fs::remove_file(path).ok();
+            fs::remove_file(record).ok();
         });
+        path
     }
 }
 
