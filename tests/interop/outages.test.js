@@ -1,19 +1,41 @@
 // Real workers and scripts through an outage of the cluster, and through a kill of the worker.
 
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  copyFileSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { eventually, startCluster } from "./cluster.js";
+import { eventually, startCluster, startProgram, temporaryFolder } from "./cluster.js";
 import { HOST, descendants, startRelay } from "./servers.js";
 
 const settings = { "cluster.components.disconnectGrace": "2s" };
 
+function killWatchdogs(worker) {
+  for (const pid of descendants(worker.child.pid)) {
+    try {
+      if (readFileSync(`/proc/${pid}/cmdline`, "utf8").includes("orc-watchdog")) process.kill(pid, "SIGKILL");
+    } catch (error) {
+      // A short command of the script may have ended meanwhile.
+      if (!["ENOENT", "ESRCH"].includes(error.code)) throw error;
+    }
+  }
+}
+
 /** Returns a cluster whose scripts append their lines to the file in `$TARGET`. */
-async function startSite(t) {
-  const cluster = await startCluster(t, { settings });
+async function startSite(t, options = {}) {
+  const cluster = await startCluster(t, { settings, ...options });
   const target = join(cluster.folder, "target");
   const relay = await startRelay(t, cluster.nodes[0].port, 0);
   t.after(() => relay.cut());
@@ -72,8 +94,7 @@ test("only a worker on the same disk ends the wait for a deployment, and it firs
   await eventually("the script has begun", () => lines().length > 0);
   // The second deployment fails if the first script is still running.
   const second = await deploy('! grep -qs "^State:.[RS]" /proc/$(cat $TARGET)/status');
-  const isWatchdog = (pid) => readFileSync(`/proc/${pid}/cmdline`, "utf8").includes("orc-watchdog");
-  for (const pid of descendants(worker.child.pid).filter(isWatchdog)) process.kill(pid, "SIGKILL");
+  killWatchdogs(worker);
   await worker.kill();
 
   const replacement = startWorker("--name=deployer", `--workspaces=${join(cluster.folder, "second")}`);
@@ -225,4 +246,119 @@ test("the explanation of a run names the absent worker of its cleanup", async (t
   site.relay.cut();
   const advice = async () => (await site.cluster.call("GET", `/runs/${runId}/explain`)).unblock.join("\n");
   await eventually("the advice names the worker", async () => /deployer reports.*orc runs release/.test(await advice()), 20_000);
+});
+
+describe("a process of another user keeps the group of its deployment", { skip: process.getuid() !== 0 }, () => {
+  // Like a script with `sudo`, this one starts a process that its worker can neither signal nor recognize.
+  const asUser = (id) => ["--reuid", id, "--regid", id, "--clear-groups"];
+  const capabilities = ["--inh-caps=+setuid,+setgid", "--ambient-caps=+setuid,+setgid"];
+  const gate = "for _ in $(seq 1800); do [ -e open ] && break; sleep 0.1; done";
+  const program = `echo begin >>target; ${gate}; echo end >>target`;
+  const sudo = `setpriv ${asUser("61236").join(" ")} env -i nohup sh -c '${program}' >/dev/null 2>&1`;
+
+  async function restart({ worker, startWorker }, signal) {
+    await worker.kill(signal);
+    const next = startWorker();
+    await eventually("the worker has decided", () => /cannot kill|Connected/.test(next.output));
+    assert.match(next.output, /cannot kill/);
+  }
+  const stops = {
+    "after a restart": [`exec ${sudo}`, restart],
+    "after a restart, in another process group": [`timeout 300 ${sudo}`, restart],
+    "after the drain timeout": [`timeout 300 ${sudo}`, (site) => restart(site, "SIGTERM")],
+    "after a restart without watchdogs": [
+      `timeout 300 ${sudo}`,
+      (site) => {
+        killWatchdogs(site.worker);
+        return restart(site);
+      },
+    ],
+    "after a cancellation": [
+      `timeout 300 ${sudo}`,
+      async ({ cluster, runId }) => {
+        await cluster.call("POST", `/runs/${runId}/cancel`, {});
+        const decision = async () => {
+          const run = await cluster.call("GET", `/runs/${runId}`);
+          return (run.endedAt || run.waitingFor?.detail?.includes("deployer")) && run;
+        };
+        assert.ok(!(await eventually("the cluster has decided", decision)).endedAt, "the run has ended");
+      },
+    ],
+  };
+  for (const [name, [script, stop]] of Object.entries(stops)) {
+    test(name, async (t) => {
+      const { cluster, start } = await startSite(t);
+      const HOME = temporaryFolder();
+      const [orc, target, openGate] = [`${HOME}/orc`, `${HOME}/target`, () => writeFileSync(`${HOME}/open`, "")];
+      t.after(openGate);
+      copyFileSync(process.env.ORC_BIN, orc);
+      writeFileSync(target, "");
+      for (const path of [HOME, target]) chmodSync(path, 0o777);
+      const flags = ["--allow=run", "--name=deployer", `--workspaces=${HOME}/disk`, "--drain-timeout=1s"];
+      const args = [...asUser("61235"), ...capabilities, orc, "worker", ...flags];
+      const startWorker = () => startProgram(t, "setpriv", args, { env: { ...cluster.env, HOME }, cwd: HOME });
+      const deploy = (run) =>
+        start({
+          concurrency: { group: "live" },
+          steps: [{ run: `cd ${HOME}; ${run}`, effects: true, cancelGrace: "1s" }],
+        });
+
+      const worker = startWorker();
+      const runId = await deploy(script);
+      await eventually("the script has begun", () => readFileSync(target, "utf8"));
+      const second = await deploy("echo second >>target");
+      await stop({ cluster, runId, worker, startWorker });
+      openGate();
+      await cluster.ended(second);
+      assert.equal(readFileSync(target, "utf8"), "begin\nend\nsecond\n");
+      rmSync(orc);
+    });
+  }
+});
+
+test("the end of a worker's token does not break off its deployment", async (t) => {
+  const site = await startSite(t, { access: true });
+  const { cluster } = site;
+  const file = join(cluster.folder, "token");
+  writeFileSync(file, await cluster.token("worker"));
+  const worker = cluster.start(t, ["worker", "--allow=run"], { ORC_TOKEN: "", ORC_TOKEN_FILE: file });
+  const runId = await site.beginDeployment();
+  const revoked = await cluster.orc(["token", "revoke", "worker", "--yes"]);
+  assert.equal(revoked.code, 0, revoked.output);
+  await eventually("the worker is refused", () => worker.output.includes("was revoked"));
+  assert.match(worker.output, /keeps trying/);
+  writeFileSync(file, await cluster.token("worker"));
+  await eventually("the worker is back", () => worker.output.match(/Connected/g).length > 1);
+  site.openGate();
+  assert.equal((await cluster.ended(runId)).status, "completed");
+});
+
+test("a folder that returns with another creation time and inode proves nothing, and keeps its files", async (t) => {
+  const site = await startSite(t);
+  const { cluster } = site;
+  const disk = join(cluster.folder, "disk");
+  const worker = site.startDeployer("disk");
+  const run = "echo kept >receipt; pwd >>$TARGET; sleep 300";
+  const first = await site.start({ concurrency: { group: "live" }, steps: [{ run, effects: true, workspace: true }] });
+  const folder = await eventually("the script has begun", () => site.lines()[0]);
+  const second = await site.start({ concurrency: { group: "live" }, steps: [{ run: "true", effects: true }] });
+  await worker.kill();
+  // Some network and FUSE file systems show these values anew after each mount.
+  renameSync(disk, `${disk}.old`);
+  cpSync(`${disk}.old`, disk, { recursive: true, verbatimSymlinks: true });
+
+  site.startDeployer("disk");
+  await eventually("the run asks for a person", async () => {
+    const { waitingFor } = await cluster.call("GET", `/runs/${first}`);
+    return waitingFor.detail.includes("was replaced");
+  });
+  const other = await site.start({ name: "Other", steps: [{ run: "true", workspace: true }] });
+  assert.equal((await cluster.ended(other)).status, "completed");
+  assert.equal((await cluster.call("GET", `/runs/${second}`)).status, "queued");
+  assert.equal(readFileSync(join(folder, "receipt"), "utf8"), "kept\n");
+
+  assert.equal((await cluster.orc(["runs", "release", first, "--yes"])).code, 0);
+  assert.equal((await cluster.ended(first)).error.code, "OUTCOME_UNKNOWN");
+  assert.equal((await cluster.ended(second)).status, "completed");
+  assert.deepEqual(site.lines(), [folder]);
 });
