@@ -1,5 +1,5 @@
 //! Keeps a retry from silently repeating a completed deployment. A failed item, a loop, and a block with `finally`
-//! are repeated as a whole, except for the functions that continue in an item.
+//! are repeated as a whole, except for the functions that continue in an item. That includes the workflows that they call.
 
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
@@ -9,7 +9,8 @@ use std::{
 use orc_actors::plan::{PlanError, journals::Journals, manual::was_undone, reuse::Start};
 use orc_api::codes;
 use orc_domain::{
-    Definition, Job, Role, RuleChange, Run, RunStatus, Step, StepDef, StepStatus, TaskId, TaskJournal,
+    Definition, Job, Role, RuleChange, Run, RunStatus, Step, StepDef, StepKind, StepStatus, TaskId,
+    TaskJournal,
 };
 use orc_workflow::definition::is_handler;
 
@@ -32,19 +33,15 @@ impl Gateway {
         run: &Arc<Run>,
         definition: &Definition,
     ) -> Result<(), Refusal> {
-        // Only the journal of a function shows its effects.
-        let may_have_effects = |step: &StepDef| step.has_effects() || is_handler(step);
-        if !self.cluster.rules().has(RuleChange::EffectsAreNotRepeated)
-            || !definition.blocks.iter().flatten().any(may_have_effects)
-        {
+        if !self.cluster.rules().has(RuleChange::EffectsAreNotRepeated) || !may_repeat_effects(definition) {
             return Ok(());
         }
         let mut open = vec![Repeated { run: run.clone(), is_whole: false, follows_repeat: false, top: None }];
-        let (journals, mut continued) = (Journals { archive: &self.cluster, definition }, BTreeSet::new());
+        let mut continued = BTreeSet::new();
         while let Some(Repeated { run, is_whole, follows_repeat, top }) = open.pop() {
-            if was_undone(&run) {
-                continue;
-            }
+            let definition = self.cluster.find_definition(run.definition).await?;
+            let Some(definition) = definition.filter(|_| !was_undone(&run)) else { continue };
+            let journals = Journals { archive: &self.cluster, definition: &definition };
             let steps = definition.block(run.block);
             let continues = |step: &Step| {
                 step.journal.as_deref().and_then(last_writer).is_some_and(|task| continued.contains(&task))
@@ -58,19 +55,14 @@ impl Gateway {
             }
             let (start, mut repeated_calls) = (Start::retry(&run, steps), BTreeMap::new());
             for (child, role) in self.cluster.children_of(&run).await? {
-                let (Role::Item { step, .. } | Role::Round { step, .. } | Role::Call { step, .. }) = role
-                else {
-                    continue;
-                };
+                let Some(step) = role.step() else { continue };
                 let (follows_repeat, step) =
                     (follows_repeat || start.anew.contains(&step), usize::from(step));
                 let is_whole = anew[step];
                 if is_completed(step) && !is_whole {
                     continue;
                 }
-                let Some(child) = self.cluster.find_run(child).await?.filter(|child| child.block > 0) else {
-                    continue;
-                };
+                let Some(child) = self.cluster.find_run(child).await? else { continue };
                 if matches!(role, Role::Call { .. }) && !is_whole && child.status != RunStatus::Completed {
                     let repeated = match repeated_calls.entry(step) {
                         Entry::Occupied(known) => known.into_mut(),
@@ -90,7 +82,7 @@ impl Gateway {
                             carried.iter().flat_map(|(_, step)| step.journals()).filter_map(last_writer),
                         );
                     }
-                    let is_whole = is_whole || is_loop || role.is_item_or_call() || has_cleaned_up(&child);
+                    let is_whole = is_whole || is_loop || starts_over(role, &child);
                     let top = top.clone().or_else(|| Some(path_of(&steps[step], index)));
                     open.push(Repeated { run: child, is_whole, follows_repeat, top });
                 }
@@ -110,8 +102,20 @@ fn last_writer(journal: &TaskJournal) -> Option<TaskId> {
     journal.spans.last().map(|span| span.task)
 }
 
-fn has_cleaned_up(run: &Run) -> bool {
-    run.handling.iter().flat_map(|handling| &handling.started).any(|(job, _)| *job == Job::Finally)
+/// Only the journal of a function shows its effects, and only the run of a called workflow shows its steps.
+fn may_repeat_effects(definition: &Definition) -> bool {
+    definition.blocks.iter().flatten().any(|step| step.has_effects() || is_handler(step))
+        || definition.all_steps().any(|step| matches!(step.kind, StepKind::Workflow { .. }))
+}
+
+fn starts_over(role: Role, child: &Run) -> bool {
+    match role {
+        Role::Step(_) => child.flow_for_retry().is_some(),
+        Role::Round { .. } => {
+            child.handling.iter().flat_map(|handling| &handling.started).any(|(job, _)| *job == Job::Finally)
+        }
+        Role::Item { .. } | Role::Call { .. } | Role::Handler(_) => true,
+    }
 }
 
 fn path_of(step: &StepDef, index: Option<u32>) -> String {

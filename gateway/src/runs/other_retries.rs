@@ -7,7 +7,9 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use orc_actors::plan::{manual::was_undone, reuse::Start};
 use orc_api::codes;
-use orc_domain::{Definition, RuleChange, Run, RunId, RunStatus, StepDef, StepIx, StepKind, Text};
+use orc_domain::{
+    Definition, RuleChange, Run, RunId, RunStatus, StepDef, StepIx, StepKind, StepStatus, Text,
+};
 use orc_workflow::definition::{is_function, is_handler};
 
 use super::effects::has_acted;
@@ -80,23 +82,24 @@ impl Gateway {
     /// A step with effects that `retry` has executed itself, at any depth, and has not rolled back.
     async fn own_effect(&self, retry: Arc<Run>) -> Result<Option<Text>, Refusal> {
         let since = retry.created_at;
-        let mut open = vec![retry];
-        while let Some(run) = open.pop() {
+        let mut open = vec![(retry, false)];
+        while let Some((run, is_inside_effects)) = open.pop() {
             let definition = self.run_definition(&run).await?;
             let steps = definition.block(run.block);
             let undone = if was_undone(&run) { Start::retry(&run, steps).anew } else { BTreeSet::new() };
             let acted = (0..=StepIx::MAX).zip(steps).zip(&run.steps).find(|((place, def), step)| {
-                step.started_at >= Some(since) && has_acted(def, step) && !undone.contains(place)
+                let has_worked = is_inside_effects && step.status == StepStatus::Completed;
+                step.started_at >= Some(since)
+                    && (has_worked || has_acted(def, step))
+                    && !undone.contains(place)
             });
             if let Some(((_, def), _)) = acted {
                 return Ok(Some(def.id.clone()));
             }
             for (child, role) in self.cluster.children_of(&run).await? {
-                if role.step().is_some_and(|step| !undone.contains(&step)) {
-                    open.extend(
-                        self.cluster.find_run(child).await?.filter(|child| child.created_at >= since),
-                    );
-                }
+                let Some(step) = role.step().filter(|step| !undone.contains(step)) else { continue };
+                let child = self.cluster.find_run(child).await?.filter(|child| child.created_at >= since);
+                open.extend(child.zip(Some(is_inside_effects || steps[usize::from(step)].has_effects())));
             }
         }
         Ok(None)

@@ -200,6 +200,27 @@ describe('functions on a node', BOUNDED, () => {
     assert.equal(charge.mock.callCount(), 1);
   });
 
+  it('a retry does not repeat the effects of a workflow in a call or an item', async (t) => {
+    const ship = t.mock.fn(() => ({}));
+    await cluster.worker(t, {}, limited).task('ship', ship).start();
+    const steps = [
+      { id: 'ship', action: 'ship', effects: true },
+      { id: 'smoke', stop: { as: 'failed' } },
+    ];
+    await orc.workflows.apply({ name: 'shipping', steps });
+    const calls = { shipping: { workflow: 'shipping' } };
+    const release = defineFunction('shipped-once', (_, flow) => flow.call('shipping'), { calls });
+    await serve(t, release);
+    const each = { name: 'each', steps: [{ ...calls.shipping, foreach: { items: '[1]' } }] };
+    for (const definition of [release.definition, each]) {
+      const runId = await orc.runs.start(definition);
+      assert.equal((await orc.runs.wait(runId, { timeout: 120_000 })).status, 'failed');
+      const retry = orc.request('POST', `/runs/${runId}/retry`, { body: {} });
+      await assert.rejects(retry, { message: /would repeat step `ship`/ });
+    }
+    assert.equal(ship.mock.callCount(), 2);
+  });
+
   it('`orc runs retry` repeats only the failed step', async (t) => {
     const ran = [];
     const work = (name) => {
