@@ -264,6 +264,19 @@ describe("a sealed job", { concurrency: 3 }, () => {
     assert.equal(...team.lines("times"));
   });
 
+  test("keeps the times of the symbolic links in a cache that it has restored", async (t) => {
+    const team = await startTeam(t);
+    const cache = { key: "deps", paths: ["deps"], relocatable: true };
+    const install = { cache, run: "[ -d deps ] || { mkdir deps; echo 1 >deps/x; ln -s x deps/y; }" };
+    const report = { run: "echo $(find deps -printf '%p %T@\\n' | sort) >>$OUTSIDE/times" };
+    const earlier = team.worker("earlier");
+    await team.assertEnds(await team.push([install]), "completed");
+    await earlier.kill("SIGTERM");
+
+    await team.assertEnds(await moved(team, [install, report, ASK, report]), "completed");
+    assert.equal(...team.lines("times"));
+  });
+
   test("says so if its temporary files have moved", async (t) => {
     const team = await startTeam(t);
     const runId = await moved(team, [{ run: "mktemp" }, ASK, { run: "true" }], { second: { env: { TMPDIR: temporaryFolder() } } });
@@ -402,6 +415,27 @@ describe("a sealed job", { concurrency: 3 }, () => {
     const between = async () => team.orc("cache", "delete", (await team.cluster.call("GET", "/caches")).items[0].workflow, "--yes");
 
     await team.assertEnds(await moved(team, steps, { files: { "web/page": "" }, between }), "completed");
+  });
+
+  test("loses no file if a cache inside another cache is evicted between two seals", async (t) => {
+    const team = await startTeam(t);
+    const cached = (key, path) => ({ cache: { key, paths: [path] }, run: `mkdir ${path}; echo 1 >${path}/file; sleep 0.1` });
+    const use = { run: "cat node_modules/file node_modules/.vite/file" };
+    const steps = [cached("deps", "node_modules"), cached("build", "node_modules/.vite"), ASK, { run: GATE }, { ...ASK, id: "again" }, use];
+    const first = team.worker("one", { flags: ["--one-job"] });
+    const runId = await team.push(steps);
+    await eventually("the first worker exits", () => first.child.exitCode === 0);
+    const second = team.worker("two", { flags: ["--one-job"] });
+    await team.approve();
+    await team.awaitLines("waiting", 1);
+    const inner = (await team.cluster.call("GET", "/caches")).items.find(({ name }) => name.endsWith(":build"));
+    await team.orc("cache", "delete", inner.workflow, inner.id, "--yes");
+    team.openGate();
+    await eventually("the second worker exits", () => second.child.exitCode === 0);
+    team.worker("three");
+    await team.approve();
+
+    await team.assertEnds(runId, "completed");
   });
 
   test("has no verdict if its cache is gone, and a retry begins anew", async (t) => {

@@ -170,7 +170,7 @@ impl OmittedCache {
         Ok(Self { origin, times: read_section(input)?, outdated: read_section(input)? })
     }
 
-    /// Unpacks the untouched entries into the empty area, and lets later seals omit them too.
+    /// Unpacks the untouched entries into the area, and lets later seals omit them too.
     pub(super) fn put_back(&self, archive: File, area: File, folder: &StoredFolder) -> io::Result<()> {
         let (origin, outdated) = (&self.origin, HashSet::<&[u8]>::from_iter(entries(&self.outdated)));
         let times = (!self.times.is_empty()).then(|| FileTimes::new(self.times.clone()));
@@ -178,10 +178,14 @@ impl OmittedCache {
             open_below(area, &origin.base, true)?,
             Restoring { before: origin.before, times, ..Restoring::default() },
         );
+        let selection = Selection::new(target.try_clone()?, &origin.patterns)?;
+        // A cache inside this one may have been put back already. This archive cannot supply its files.
+        let mut foreign = HashSet::new();
+        Listing::visit(&selection, &mut |path, _| _ = foreign.insert(path.to_owned()))?;
         let is_outdated = |path: &Path| outdated.contains(path.as_os_str().as_bytes());
-        unpack_cache_without(BufReader::new(archive), target.try_clone()?, &cache, &is_outdated)?;
-        let selection = Selection::new(target, &origin.patterns)?;
+        unpack_cache_without(BufReader::new(archive), target, &cache, &is_outdated)?;
         let mut stamps = stamps_in(&selection, &|_| true)?;
+        stamps.retain(|(_, path)| !foreign.contains(path));
         stamps.extend(entries(&self.outdated).map(|path| (0, as_path(path).to_owned())));
         Note { origin: origin.clone(), times: self.times.clone(), stamps }.write(&folder.private)
     }
