@@ -438,6 +438,19 @@ describe("a sealed job", { concurrency: 3 }, () => {
     await team.assertEnds(runId, "completed");
   });
 
+  test("is restored after a later run has replaced the cache of its failed step", async (t) => {
+    const team = await startTeam(t);
+    const cache = { key: "build", paths: ["out"], when: "always", relocatable: true };
+    const lint = { cache, continueOnError: true, run: `mkdir -p out; echo ${NOW} >out/$WORKER; sleep 0.1; exit 1` };
+    const between = async () => {
+      const other = team.worker("other");
+      await team.assertEnds(await team.push([lint], {}, { concurrency: { group: "other" } }), "completed");
+      await other.kill("SIGTERM");
+    };
+
+    await team.assertEnds(await moved(team, [lint, ASK, { run: "test -e out/one -a ! -e out/other" }], { between }), "completed");
+  });
+
   test("has no verdict if its cache is gone, and a retry begins anew", async (t) => {
     const team = await startTeam(t);
     const install = { id: "install", cache: { key: "deps", paths: ["deps"] }, run: "mkdir -p deps; echo 1 >deps/lib; sleep 0.1" };

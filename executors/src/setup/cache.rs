@@ -179,6 +179,11 @@ fn stored_key(cache: &Artifact) -> &str {
     cache.name.split_once(':').map_or("", |(_, key)| key)
 }
 
+/// Whether a cache of this key or name may be replaced by any later run. A seal must not depend on such a cache.
+pub(super) fn is_provisional(name: &str) -> bool {
+    name.ends_with(FAILED) || name.ends_with(PARTIAL)
+}
+
 pub(super) fn unpack_failed(error: io::Error) -> TaskError {
     let code = match error.get_ref() {
         Some(cause) if cause.is::<files::LinkToSource>() => OUTDATED,
@@ -609,9 +614,11 @@ impl Prepared<'_> {
             TaskError::permanent(FILES_FAILED, format!("{why}: {advice}"))
         };
         let archive = stored.ok_or_else(empty)?;
-        let packed =
-            self.select(part.base, &patterns).map(|selection| selection.without(self.sources_in(part.base)));
-        self.note_cache(part, packed, archive.clone(), times.as_ref(), Agreement::Saved(began)).await;
+        if !is_provisional(&key) {
+            let packed = self.select(part.base, &patterns);
+            let packed = packed.map(|selection| selection.without(self.sources_in(part.base)));
+            self.note_cache(part, packed, archive.clone(), times.as_ref(), Agreement::Saved(began)).await;
+        }
         if let Some(builder) = &part.builder {
             let (name, note) = (part.name_of_builder(&key, &archive.sha256), json!(builder).to_string());
             self.unless_cancelled(self.upload_note(&name, note.as_bytes())).await??;

@@ -10,7 +10,7 @@ use orc_client::wire::{Artifact, ArtifactRef};
 use orc_client::{TaskError, Upload};
 use tokio::time::timeout;
 
-use super::cache::{CachePart, unpack_failed};
+use super::cache::{CachePart, is_provisional, unpack_failed};
 use super::cache_notes::Agreement;
 use super::{Prepared, files_failed, stopped, transfer_failed, turn_to_unpack};
 use crate::files::{self, Content, FileTimes, Obtained, Packing, Selection, Source, UnpackError, Unpacked};
@@ -65,7 +65,9 @@ impl Prepared<'_> {
             let alone = cache.as_ref().filter(|cache| cache.is_absent).and_then(|cache| cache.before);
             match files::receive(content, target, cache, &progress, self.ctx.cancelled()).await {
                 Ok(unpacked) => {
-                    if let (Destination::Cache(part, _, times), Some(before)) = (destination, alone) {
+                    if let (Destination::Cache(part, found, times), Some(before)) = (destination, alone)
+                        && !is_provisional(&found.name)
+                    {
                         let selection = self.select(part.base, &part.patterns);
                         self.note_cache(part, selection, file.clone(), times, Agreement::Restored(before))
                             .await;
