@@ -77,9 +77,30 @@ test("the repetition of a delivery that failed halfway signals no run twice, and
   assert.deepEqual(await received(later), []);
 });
 
-test("the signal of a shortened delivery names the fields that it lacks", async (t) => {
-  const { start, deliver, received } = await startHooked(t);
-  const runId = await start();
-  assert.equal((await deliver({ id: 7, failures: ["x".repeat(2 << 20)] })).status, 200);
-  assert.deepEqual(await received(runId), [{ id: 7, "orc.omitted": ["failures"] }]);
+for (const [receiver, bytes] of Object.entries({ "a run": 2 << 20, "a signal": 300_000 })) {
+  test(`the signal of a delivery that is too large for ${receiver} names the fields that it lacks`, async (t) => {
+    const { start, deliver, received } = await startHooked(t);
+    const runId = await start();
+    assert.equal((await deliver({ id: 7, failures: ["x".repeat(bytes)] })).status, 200);
+    assert.deepEqual(await received(runId), [{ id: 7, "orc.omitted": ["failures"] }]);
+  });
+}
+
+test("a signal or a cancellation for a debounced run does not pass for delivered", async (t) => {
+  const cluster = await startCluster(t, { env: { ORC_SECRET_HOOK: "secret" } });
+  const hooks = [
+    { id: "start", debounce: "10m" },
+    { id: "go", signal: "go" },
+    { id: "stop", cancel: true },
+  ];
+  await cluster.call("POST", "/workflows", {
+    name: "hooked",
+    triggers: { webhook: hooks.map((hook) => ({ ...hook, secret: "HOOK" })) },
+    concurrency: { group: "order-${{ trigger.body.id }}" },
+    steps: [{ wait: { signal: "go" } }],
+  });
+  const deliver = async (hook, id) =>
+    (await cluster.request("POST", `/hooks/hooked/${hook}`, { id }, { "x-gitlab-token": "secret" })).status;
+  assert.equal(await deliver("start", 7), 202);
+  assert.deepEqual([await deliver("go", 8), await deliver("go", 7), await deliver("stop", 7)], [200, 409, 409]);
 });

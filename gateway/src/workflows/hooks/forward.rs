@@ -12,8 +12,11 @@ use orc_workflow::{
 };
 use serde_json::Value;
 
-use super::{Handled, delivery::Delivery, ignored};
-use crate::{Gateway, http::problem::Refusal, runs::within};
+use super::{Handled, delivery::Delivery, ignored, payload::Payload};
+use crate::{Gateway, http::problem::Refusal, runs::within, tasks::create::PAYLOAD_MAX};
+
+/// A shortened body leaves this much of a signal's size to the list of its gaps.
+const OMITTED_BYTES: usize = 4096;
 
 pub(super) async fn to_runs(
     gateway: &Gateway,
@@ -23,9 +26,12 @@ pub(super) async fn to_runs(
     forward: &Forward,
 ) -> Result<Handled, Refusal> {
     let group = group(stored, forward, &Value::Object(delivery.trigger()))?;
-    let (workflow, wanted) = (Text::from(name.as_str()), group.clone());
+    let (workflow, wanted) = (name.clone(), group.clone());
     gateway.cluster.read_barrier().await?;
-    let runs = gateway.cluster.inspect(move |state: &State| state.members_of(&workflow, &wanted)).await?;
+    let members = move |state: &State| {
+        (state.members_of(&Text::from(workflow.as_str()), &wanted), has_debounced(state, &workflow, &wanted))
+    };
+    let (runs, is_held_back) = gateway.cluster.inspect(members).await?;
     let (of_delivery, mut reached, mut refusal) = (delivery.idempotency(name), Vec::new(), None);
     // A body that is too large for a signal is no error if the group has no run.
     let signal = match &forward.signal {
@@ -50,6 +56,13 @@ pub(super) async fn to_runs(
     }
     if let Some(refusal) = refusal {
         return Err(refusal);
+    }
+    // The sender must not take its delivery for done, and the list of deliveries must show the failure.
+    if is_held_back && (reached.is_empty() || forward.signal.is_none()) {
+        let detail =
+            format!("`debounce` holds back a run of the group `{group}`, which this delivery cannot reach");
+        return Err(Refusal::new(codes::CONCURRENCY_CONFLICT, detail)
+            .hint("send the delivery again once that run has started"));
     }
     if reached.is_empty() {
         return Ok(ignored(&format!("the group `{group}` has no live run")));
@@ -80,11 +93,22 @@ fn group(stored: &Stored, forward: &Forward, trigger: &Value) -> Result<Text, Re
     })
 }
 
-/// The step that takes the signal has no `trigger.omitted`, so a shortened body names its own gaps.
+fn has_debounced(state: &State, workflow: &WorkflowName, group: &Text) -> bool {
+    let held = state.debounced_runs(workflow);
+    held.iter().any(|run| run.last.create.group.as_ref().is_some_and(|own| own.name == *group))
+}
+
+/// A signal has less room than the trigger of a run.
 fn signal_data(delivery: &Delivery<'_>) -> Result<Json, Refusal> {
-    let mut body = delivery.payload.body.clone();
-    if let Some(fields) = body.as_object_mut().filter(|_| !delivery.payload.omitted.is_empty()) {
-        fields.insert("orc.omitted".to_owned(), Value::from(delivery.payload.omitted.clone()));
+    data_of(&delivery.payload)
+        .or_else(|refusal| data_of(&delivery.payload.shortened(PAYLOAD_MAX - OMITTED_BYTES).ok_or(refusal)?))
+}
+
+/// The step that takes the signal has no `trigger.omitted`, so a shortened body names its own gaps.
+fn data_of(payload: &Payload) -> Result<Json, Refusal> {
+    let mut body = payload.body.clone();
+    if let Some(fields) = body.as_object_mut().filter(|_| !payload.omitted.is_empty()) {
+        fields.insert("orc.omitted".to_owned(), Value::from(payload.omitted.clone()));
     }
     within(&body.to_string(), "a signal's data")
 }

@@ -32,6 +32,14 @@ impl Payload {
         let body = shortener.fit(&whole, "")?.ok_or_else(too_large)?;
         Ok(Payload { body, omitted: shortener.omitted })
     }
+
+    /// Omits further fields. Returns `None` if the body cannot be made small enough.
+    pub(super) fn shortened(&self, bytes_max: usize) -> Option<Payload> {
+        let whole = serde_json::value::to_raw_value(&self.body).ok()?;
+        let mut shortener = Shortener { room: bytes_max, oversized: 0, omitted: self.omitted.clone() };
+        let body = shortener.fit(&whole, "").ok()??;
+        Some(Payload { body, omitted: shortener.omitted })
+    }
 }
 
 fn of_form(body: &[u8]) -> Result<Box<RawValue>, Refusal> {
