@@ -316,6 +316,17 @@ describe("a process of another user keeps the group of its deployment", { skip: 
   }
 });
 
+test("a cancelled deployment leaves no child that has its own session and environment", async (t) => {
+  const { cluster, lines, start, startWorker } = await startSite(t);
+  startWorker();
+  const concurrency = { group: "live", onConflict: "cancelRunning" };
+  const deploy = (run) => start({ concurrency, steps: [{ run, effects: true, cancelGrace: "1s" }] });
+  await deploy(`setsid env -i sh -c 'trap "" TERM; echo $$ >>$0; exec sleep 200' $TARGET & wait`);
+  await eventually("the child has begun", () => lines()[0]);
+  const second = await deploy('! grep -qs "^State:.[RS]" /proc/$(cat $TARGET)/status');
+  assert.equal((await cluster.ended(second)).status, "completed");
+});
+
 test("the end of a worker's token does not break off its deployment", async (t) => {
   const site = await startSite(t, { access: true });
   const { cluster } = site;
