@@ -29,6 +29,7 @@ pub use engine::{ContainerEngine, NoContainerEngine};
 pub(crate) use options::check_variables;
 pub(crate) use script::{memory_advice, variables, workdir};
 pub(crate) use shared::SharedServices;
+pub(crate) use user::chown_script;
 
 use crate::job::ConfinedFolders;
 use crate::process::{self, Finished, Folder, Program, Stopped};

@@ -87,7 +87,7 @@ pub(super) async fn lend(
         if !is_root && kept != attempt.folder.path() {
             attempt.modes.push((SavedModes::save(kept).await.map_err(no_folder)?, name.clone()));
         }
-        let mut give_back = format!("chown -hR {uid}:{gid} {WORKSPACE}");
+        let mut give_back = chown_script(uid, gid, &format!("! -user {uid} -o ! -group {gid}"));
         if !is_root && *folder != attempt.folder.path() {
             // Parallel steps of the same user keep their access through the group.
             give_back = format!("[ -e /etc/{KEEP_MODES} ] || chmod -R g+rwX {WORKSPACE}; {give_back}");
@@ -108,11 +108,20 @@ pub(super) async fn lend(
             image: &job.container.image,
             options: vec![mount(folder, Path::new(WORKSPACE)), "--user=0:0".into(), "--network=none".into()],
             env: BTreeMap::new(),
-            argv: ["/bin/sh", "-c", &give_back].map(str::to_owned).into(),
+            argv: ["/bin/sh", "-c", &give_back, "sh", WORKSPACE].map(str::to_owned).into(),
         };
         attempt.create(chown).await?;
     }
     Ok(())
+}
+
+/// Gives away the files below the script's arguments that pass the tests `foreign` of `find`. It spares the others,
+/// because each `chown` clears the setuid and setgid bits of a program.
+pub(crate) fn chown_script(uid: u32, gid: u32, foreign: &str) -> String {
+    format!(
+        "command -v chown || exit 127; command -v find || exec chown -hR {uid}:{gid} \"$@\"; \
+         find \"$@\" \\( {foreign} \\) -exec chown -h {uid}:{gid} {{}} +"
+    )
 }
 
 /// Decides whether the files of an ended script stay accessible to parallel steps.
@@ -131,6 +140,20 @@ pub(super) async fn prepare_return(attempt: &mut Attempt<'_>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_step_of_root_leaves_the_setuid_programs_of_other_steps_alone() {
+        let (programs, files) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (chown, own) = (programs.path().join("chown"), rustix::process::geteuid().as_raw());
+        std::os::unix::fs::symlink("/bin/echo", chown).unwrap();
+        for (worker, is_taken) in [(own, false), (own + 1, true)] {
+            let mut shell = std::process::Command::new("/bin/sh");
+            shell.env("PATH", format!("{}:/usr/bin:/bin", programs.path().display()));
+            let script = chown_script(worker, 8, &format!("! -user {worker}"));
+            let output = shell.args(["-c", &script, "sh"]).arg(files.path()).output().unwrap();
+            assert_eq!(String::from_utf8_lossy(&output.stdout).contains(":8 "), is_taken);
+        }
+    }
 
     #[test]
     fn only_a_user_without_an_account_or_a_home_changes_the_file() {

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use super::NOT_IN_POD;
 use super::launcher::{Launcher, Request};
+use crate::container::chown_script;
 use crate::process::{Folder, relay_until_exit};
 
 const GIT_CONFIG: &str = "gitconfig";
@@ -43,7 +44,9 @@ pub(super) fn trust_repositories(
 
 /// Gives the files of a step of root to the worker's user. `attempt` is the folder of its results.
 pub(super) async fn take_back(ctx: &TaskCtx, launcher: &Launcher, attempt: &str) {
-    let script = chown_script(geteuid().as_raw(), getegid().as_raw());
+    // The group of the worker's own files is the volume's, which may differ from the worker's.
+    let (uid, gid) = (geteuid().as_raw(), getegid().as_raw());
+    let script = chown_script(uid, gid, &format!("! -user {uid}"));
     let argv = ["/bin/sh", "-c", &script, "sh", WORKSPACE.target, HOME.target, TEMP.target, attempt];
     let run = async {
         let connection = launcher.accept().await;
@@ -59,31 +62,9 @@ pub(super) async fn take_back(ctx: &TaskCtx, launcher: &Launcher, attempt: &str)
     }
 }
 
-/// Spares the files that the user has already, because each `chown` clears the setuid and setgid bits of a program.
-fn chown_script(uid: u32, gid: u32) -> String {
-    format!(
-        "command -v chown || exit 127; command -v find || exec chown -hR {uid}:{gid} \"$@\"; \
-         find \"$@\" ! -user {uid} -exec chown -h {uid}:{gid} {{}} +"
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_step_of_root_leaves_the_setuid_programs_of_other_steps_alone() {
-        let (programs, files) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let (chown, own) = (programs.path().join("chown"), geteuid().as_raw());
-        std::os::unix::fs::symlink("/bin/echo", chown).unwrap();
-        for (worker, is_taken) in [(own, false), (own + 1, true)] {
-            let mut shell = std::process::Command::new("/bin/sh");
-            shell.env("PATH", format!("{}:/usr/bin:/bin", programs.path().display()));
-            let output =
-                shell.args(["-c", &chown_script(worker, 8), "sh"]).arg(files.path()).output().unwrap();
-            assert_eq!(String::from_utf8_lossy(&output.stdout).contains(":8 "), is_taken);
-        }
-    }
 
     #[test]
     fn a_container_with_a_third_user_is_refused() {
