@@ -161,6 +161,24 @@ describe("the results of a landing", { concurrency: 3 }, () => {
     await until("it is merged", () => pull.host.isMerged(pull.number));
   });
 
+  test("a run of a deleted account does not hide a newer run at work", async (t) => {
+    const pull = await offer(t, { ".gitea/workflows/ci.yml": EDITS }, { account: "stays" });
+    const { gitea, repository } = pull.host;
+    await pull.runner.finish(await pull.job(), true);
+    const user = await gitea.user("leaves");
+    await repository.allow(user, "write");
+    await repository.call("PATCH", `/pulls/${pull.number}`, { title: "Another title" }, user);
+    await pull.runner.finish(await pull.job(), true);
+    await gitea.call("DELETE", "/admin/users/leaves");
+    await pull.edit();
+    await repository.call("PATCH", `/pulls/${pull.number}`, { title: "The last title" });
+    const [older, newer] = await pull.jobs();
+    await pull.runner.finish(older, true);
+    await pull.land(/no result of `CI \/ test/);
+    await pull.runner.finish(newer, true);
+    await until("it is merged", () => pull.host.isMerged(pull.number));
+  });
+
   test("an older pass does not count while a newer run waits for a runner", async (t) => {
     const pull = await offer(t, { ".gitea/workflows/ci.yml": EDITS + TITLE }, { account: "queued" });
     const [{ repository }, [first, second]] = [pull.host, await pull.jobs()];

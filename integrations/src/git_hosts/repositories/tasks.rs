@@ -22,6 +22,7 @@ use crate::git_hosts::host::{Failure, items};
 /// By default, Gitea ends a job after this time.
 pub(super) const JOB_MS_MAX: u64 = 3 * 3_600_000;
 const PAGES_MAX: usize = 10;
+const PAGE_LENGTH: usize = 50;
 
 pub(super) struct Task {
     /// The number in the links of its run.
@@ -47,16 +48,17 @@ impl Repository<'_> {
         let Some(&first_run) = runs.first() else { return Ok(Vec::new()) };
         let mut all = Vec::<Task>::new();
         for number in 1..=PAGES_MAX {
-            let number = number.to_string();
-            let answer = match self.get(&["actions", "tasks"], &[("limit", "50"), ("page", &number)]).await {
-                // Gitea 1.25 fails for good if a deleted account has started one of these tasks.
-                Err(Failure::Outage(cause)) if cause.starts_with("500 ") => break,
-                answer => unless_hidden(answer)?,
+            let (page, total) = match self.page_of_tasks(PAGE_LENGTH, number).await {
+                Err(failure) if is_internal(&failure) => match self.readable_tasks(number).await? {
+                    Some(found) => found,
+                    None if all.is_empty() => return Err(failure),
+                    None => break,
+                },
+                page => page?,
             };
-            let page: Vec<Task> = items(&answer["workflow_runs"]).iter().filter_map(task).collect();
             let is_before_commit = page.iter().all(|task| task.run < first_run);
             all.extend(page);
-            let is_whole = answer["total_count"].as_u64().is_none_or(|total| total <= all.len() as u64);
+            let is_whole = total <= (number * PAGE_LENGTH) as u64;
             let ends = all.first().zip(all.last());
             let read_ms = ends.map_or(0, |(new, old)| new.started_ms.saturating_sub(old.started_ms));
             if is_before_commit || is_whole || read_ms >= span_ms {
@@ -71,6 +73,39 @@ impl Repository<'_> {
         });
         Ok(all)
     }
+
+    /// The tasks of a page, and the number of tasks on all pages.
+    async fn page_of_tasks(&self, length: usize, number: usize) -> Result<(Vec<Task>, u64), Failure> {
+        let (length, number) = (length.to_string(), number.to_string());
+        let answer = self.get(&["actions", "tasks"], &[("limit", &length), ("page", &number)]).await;
+        let answer = unless_hidden(answer)?;
+        let tasks = items(&answer["workflow_runs"]).iter().filter_map(task).collect();
+        Ok((tasks, answer["total_count"].as_u64().unwrap_or_default()))
+    }
+
+    /// Gitea 1.25 fails for good on a page with a task that a deleted account has started, so this reads the tasks of
+    /// the page one by one. `None` if Gitea fails on each.
+    async fn readable_tasks(&self, number: usize) -> Result<Option<(Vec<Task>, u64)>, Failure> {
+        let (mut tasks, mut total) = (Vec::new(), None);
+        for place in (number - 1) * PAGE_LENGTH + 1..=number * PAGE_LENGTH {
+            match self.page_of_tasks(1, place).await {
+                Err(failure) if is_internal(&failure) => continue,
+                answer => {
+                    let (one, count) = answer?;
+                    tasks.extend(one);
+                    total = Some(count);
+                }
+            }
+            if total <= Some(place as u64) {
+                break;
+            }
+        }
+        Ok(total.map(|total| (tasks, total)))
+    }
+}
+
+fn is_internal(failure: &Failure) -> bool {
+    matches!(failure, Failure::Outage(cause) if cause.starts_with("500 "))
 }
 
 fn task(answer: &Value) -> Option<Task> {
