@@ -163,6 +163,8 @@ impl Guarded {
             if let Some(order) = ctx.setup().and_then(|setup| setup.workspace.as_ref()) {
                 space.update_cause(&order.id, order.repeatable);
             }
+            // A repeatable script may overlap with its copy anyway, so nothing waits for the servers that it leaves.
+            let record = repeatable_job(&ctx).is_none().then_some(record);
             let work = || crate::process::recorded_in(record, inner.run(ctx.clone(), payload));
             let result = match space.measure() {
                 Level::Full => Err(TaskError::new(WORKER_UNFIT, "the worker's disk is full")),

@@ -285,18 +285,39 @@ describe("a process of another user keeps the group of its deployment", { skip: 
       },
     ],
   };
+
+  async function startSiteWithSudo(t) {
+    const { cluster, start } = await startSite(t);
+    const HOME = temporaryFolder();
+    const [orc, target, openGate] = [`${HOME}/orc`, `${HOME}/target`, () => writeFileSync(`${HOME}/open`, "")];
+    t.after(openGate);
+    t.after(() => rmSync(orc, { force: true }));
+    copyFileSync(process.env.ORC_BIN, orc);
+    writeFileSync(target, "");
+    for (const path of [HOME, target]) chmodSync(path, 0o777);
+    const flags = ["--allow=run", "--name=deployer", `--workspaces=${HOME}/disk`, "--drain-timeout=1s"];
+    const args = [...asUser("61235"), ...capabilities, orc, "worker", ...flags];
+    const startWorker = () => startProgram(t, "setpriv", args, { env: { ...cluster.env, HOME }, cwd: HOME });
+    return { cluster, start, HOME, target, openGate, startWorker };
+  }
+
+  test("but the cancellation of a job without effects does not wait for it", async (t) => {
+    const { cluster, start, HOME, target, openGate, startWorker } = await startSiteWithSudo(t);
+    const lines = () => readFileSync(target, "utf8");
+    startWorker();
+    const runId = await start({ steps: [{ run: `cd ${HOME}; ${sudo} & sleep 300`, workspace: true, cancelGrace: "1s" }] });
+    await eventually("the server has begun", lines);
+    await cluster.call("POST", `/runs/${runId}/cancel`, {});
+    assert.equal((await cluster.ended(runId)).status, "cancelled");
+    assert.doesNotMatch((await cluster.orc(["logs", runId])).output, /cannot kill/);
+    assert.equal(lines(), "begin\n");
+    openGate();
+    await eventually("the server has ended", () => lines().includes("end"));
+  });
+
   for (const [name, [script, stop]] of Object.entries(stops)) {
     test(name, async (t) => {
-      const { cluster, start } = await startSite(t);
-      const HOME = temporaryFolder();
-      const [orc, target, openGate] = [`${HOME}/orc`, `${HOME}/target`, () => writeFileSync(`${HOME}/open`, "")];
-      t.after(openGate);
-      copyFileSync(process.env.ORC_BIN, orc);
-      writeFileSync(target, "");
-      for (const path of [HOME, target]) chmodSync(path, 0o777);
-      const flags = ["--allow=run", "--name=deployer", `--workspaces=${HOME}/disk`, "--drain-timeout=1s"];
-      const args = [...asUser("61235"), ...capabilities, orc, "worker", ...flags];
-      const startWorker = () => startProgram(t, "setpriv", args, { env: { ...cluster.env, HOME }, cwd: HOME });
+      const { cluster, start, HOME, target, openGate, startWorker } = await startSiteWithSudo(t);
       const deploy = (run) =>
         start({
           concurrency: { group: "live" },
@@ -311,7 +332,6 @@ describe("a process of another user keeps the group of its deployment", { skip: 
       openGate();
       await cluster.ended(second);
       assert.equal(readFileSync(target, "utf8"), "begin\nend\nsecond\n");
-      rmSync(orc);
     });
   }
 });

@@ -14,7 +14,7 @@ use rustix::process::Pid;
 use super::tree::Process;
 
 tokio::task_local! {
-    static RECORD: PathBuf;
+    static RECORD: Option<PathBuf>;
 }
 
 static BOOT: LazyLock<String> = LazyLock::new(|| {
@@ -22,13 +22,13 @@ static BOOT: LazyLock<String> = LazyLock::new(|| {
 });
 
 /// Records the groups of the programs that `work` runs, for as long as the file `record` exists.
-pub(crate) fn recorded_in<F: Future>(record: PathBuf, work: F) -> impl Future<Output = F::Output> {
+pub(crate) fn recorded_in<F: Future>(record: Option<PathBuf>, work: F) -> impl Future<Output = F::Output> {
     RECORD.scope(record, work)
 }
 
-/// The record of the current attempt. A service has none.
+/// The record of the current attempt. A service has none, nor has a job that may be repeated.
 pub(super) fn current_record() -> Option<PathBuf> {
-    RECORD.try_with(PathBuf::clone).ok()
+    RECORD.try_with(Option::clone).ok().flatten()
 }
 
 pub(super) struct Groups {
@@ -58,10 +58,11 @@ impl Groups {
         Self { record: None, known: text.lines().filter_map(parse).collect() }
     }
 
-    /// Adds the group of a process.
+    /// Adds the group that a process leads. Another group may be that of a shared server, such as sccache, which starts
+    /// programs with the environments of its clients.
     pub(super) fn add(&mut self, member: Pid) {
         let Some(Process { group: Some(id), started_at, .. }) = Process::read(member) else { return };
-        if self.known.iter().any(|group| group.id == id) {
+        if id != member || self.known.iter().any(|group| group.id == id) {
             return;
         }
         self.known.push(Group { id, existed_at: started_at });
@@ -81,5 +82,31 @@ impl Groups {
             all.iter().any(|other| other.pid == group.id && other.started_at > group.existed_at)
         };
         self.known.iter().any(|group| process.group == Some(group.id) && !is_reused(group))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::CommandExt;
+    use std::process::Command;
+
+    use super::*;
+
+    #[test]
+    fn a_member_in_the_group_of_a_shared_server_does_not_take_that_server_along() {
+        let start = |group| Command::new("sleep").arg("60").process_group(group).spawn().unwrap();
+        let mut server = start(0);
+        let server_id = Pid::from_child(&server);
+        let mut member = start(server_id.as_raw_nonzero().get());
+        let contains_server = |added| {
+            let mut groups = Groups::new(None);
+            groups.add(added);
+            groups.contain(&Process::read(server_id).unwrap(), &[])
+        };
+        let found = [Pid::from_child(&member), server_id].map(contains_server);
+        for child in [&mut member, &mut server] {
+            child.kill().and_then(|()| child.wait()).unwrap();
+        }
+        assert_eq!(found, [false, true]);
     }
 }

@@ -28,7 +28,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The processes of one attempt. They are killed when this value is dropped.
 pub(super) struct Tree {
     group: Pid,
-    /// The groups in which members were seen.
+    /// The groups that members have led.
     groups: Groups,
     marker: Vec<u8>,
     /// An older process cannot have inherited the marker.
