@@ -2858,6 +2858,102 @@ __name(defer, "defer");
 // src/functions/branch.js
 init_time();
 
+// src/functions/digest.js
+var PRIMES = primes(64);
+var INITIAL_STATE = Int32Array.from(PRIMES.slice(0, 8), (prime) => fractionOfRoot(prime, 2n));
+var ROUND_CONSTANTS = Int32Array.from(PRIMES, (prime) => fractionOfRoot(prime, 3n));
+var SCALARS = /"[^"\\]*(?:\\.[^"\\]*)*"|[\w.+-]+/g;
+var encoder3 = new TextEncoder();
+var schedule = new Int32Array(64);
+function digestOf(value, secrets = []) {
+  const json = sortedJson(value);
+  const found = secrets.map((secret) => JSON.stringify(secret).slice(1, -1)).filter((secret) => secret && json.includes(secret));
+  let places = 0n;
+  for (const [index, scalar] of (found.length > 0 && json.match(SCALARS) || []).entries())
+    if (found.some((secret) => scalar.includes(secret))) places |= bitOf(index);
+  return digestWithout(json, places);
+}
+__name(digestOf, "digestOf");
+function hasDigest(value, recorded) {
+  const [, places = "0"] = /-([\da-f]+)$/.exec(recorded) ?? [];
+  return digestWithout(sortedJson(value), BigInt(`0x${places}`)) === recorded;
+}
+__name(hasDigest, "hasDigest");
+function digestWithout(json, places) {
+  if (!places) return hashOf(json);
+  let index = 0;
+  const rest = json.replace(SCALARS, (scalar) => places & bitOf(index++) ? "***" : scalar);
+  return `${hashOf(rest)}-${places.toString(16)}`;
+}
+__name(digestWithout, "digestWithout");
+function bitOf(index) {
+  return 1n << BigInt(index % 64);
+}
+__name(bitOf, "bitOf");
+function hashOf(json) {
+  const text = encoder3.encode(json);
+  const padded = new Uint8Array(Math.ceil((text.length + 9) / 64) * 64);
+  padded.set(text);
+  padded[text.length] = 128;
+  const view = new DataView(padded.buffer);
+  view.setBigUint64(padded.length - 8, BigInt(text.length * 8));
+  const state = INITIAL_STATE.slice();
+  for (let offset = 0; offset < padded.length; offset += 64) compress(state, view, offset);
+  return Array.from(state.subarray(0, 4), (word) => (word >>> 0).toString(16).padStart(8, "0")).join("");
+}
+__name(hashOf, "hashOf");
+function sortedJson(value) {
+  if (typeof value !== "object" || value === null) return JSON.stringify(value);
+  if (Array.isArray(value)) return `[${value.map(sortedJson).join(",")}]`;
+  const field = /* @__PURE__ */ __name((key) => `${JSON.stringify(key)}:${sortedJson(value[key])}`, "field");
+  return `{${Object.keys(value).sort().map(field).join(",")}}`;
+}
+__name(sortedJson, "sortedJson");
+function compress(state, view, offset) {
+  for (let index = 0; index < 16; index++) schedule[index] = view.getInt32(offset + index * 4);
+  for (let index = 16; index < 64; index++) {
+    const far = schedule[index - 15];
+    const near = schedule[index - 2];
+    const mixedFar = rotate(far, 7) ^ rotate(far, 18) ^ far >>> 3;
+    const mixedNear = rotate(near, 17) ^ rotate(near, 19) ^ near >>> 10;
+    schedule[index] = schedule[index - 16] + mixedFar + schedule[index - 7] + mixedNear;
+  }
+  let [a, b, c, d, e, f, g, h] = state;
+  for (let index = 0; index < 64; index++) {
+    const choice = (rotate(e, 6) ^ rotate(e, 11) ^ rotate(e, 25)) + (e & f ^ ~e & g);
+    const majority = (rotate(a, 2) ^ rotate(a, 13) ^ rotate(a, 22)) + (a & b ^ a & c ^ b & c);
+    const sum = h + choice + ROUND_CONSTANTS[index] + schedule[index];
+    h = g;
+    g = f;
+    f = e;
+    e = d + sum | 0;
+    d = c;
+    c = b;
+    b = a;
+    a = sum + majority | 0;
+  }
+  for (const [index, word] of [a, b, c, d, e, f, g, h].entries()) state[index] += word;
+}
+__name(compress, "compress");
+function rotate(word, bits) {
+  return word >>> bits | word << 32 - bits;
+}
+__name(rotate, "rotate");
+function primes(count) {
+  const found = [];
+  for (let number = 2; found.length < count; number++)
+    if (found.every((prime) => number % prime !== 0)) found.push(number);
+  return found;
+}
+__name(primes, "primes");
+function fractionOfRoot(number, degree) {
+  const scaled = BigInt(number) << 32n * degree;
+  let root = 0n;
+  for (let bit = 1n << 35n; bit > 0n; bit >>= 1n) if ((root | bit) ** degree <= scaled) root |= bit;
+  return Number(BigInt.asIntN(32, root));
+}
+__name(fractionOfRoot, "fractionOfRoot");
+
 // src/functions/keys.js
 function segmentOf(name, identity) {
   return typeof identity === "number" ? `${quote(name)}#${identity}` : `${quote(name)}[${quote(identity)}]`;
@@ -3154,8 +3250,7 @@ var Branch = class {
     if (!entry) return;
     if (entry.kind !== call.kind)
       this.diverge(key, `was recorded as a ${entry.kind}, but is now a ${call.kind}`);
-    else if ((entry.digest ?? "") !== (call.digest ?? "") && entry.digest !== HIDDEN_DIGEST)
-      this.diverge(key, "was recorded with other arguments");
+    else if (!fits(call, entry.digest)) this.diverge(key, "was recorded with other arguments");
   }
   /**
    * @param {string} key
@@ -3232,6 +3327,10 @@ var Branch = class {
     );
   }
 };
+function fits({ digest = "", content }, recorded = "") {
+  return [digest, HIDDEN_DIGEST].includes(recorded) || content !== void 0 && hasDigest(content, recorded);
+}
+__name(fits, "fits");
 function never() {
   return new Promise(() => {
   });
@@ -3240,79 +3339,6 @@ __name(never, "never");
 
 // src/functions/flow.js
 init_json();
-
-// src/functions/digest.js
-var PRIMES = primes(64);
-var INITIAL_STATE = Int32Array.from(PRIMES.slice(0, 8), (prime) => fractionOfRoot(prime, 2n));
-var ROUND_CONSTANTS = Int32Array.from(PRIMES, (prime) => fractionOfRoot(prime, 3n));
-var encoder3 = new TextEncoder();
-var schedule = new Int32Array(64);
-function digestOf(value, secrets = []) {
-  let json = sortedJson(value);
-  for (const secret of secrets.filter(Boolean).sort((a, b) => b.length - a.length))
-    json = json.replaceAll(JSON.stringify(secret).slice(1, -1), "***");
-  const text = encoder3.encode(json);
-  const padded = new Uint8Array(Math.ceil((text.length + 9) / 64) * 64);
-  padded.set(text);
-  padded[text.length] = 128;
-  const view = new DataView(padded.buffer);
-  view.setBigUint64(padded.length - 8, BigInt(text.length * 8));
-  const state = INITIAL_STATE.slice();
-  for (let offset = 0; offset < padded.length; offset += 64) compress(state, view, offset);
-  return Array.from(state.subarray(0, 4), (word) => (word >>> 0).toString(16).padStart(8, "0")).join("");
-}
-__name(digestOf, "digestOf");
-function sortedJson(value) {
-  if (typeof value !== "object" || value === null) return JSON.stringify(value);
-  if (Array.isArray(value)) return `[${value.map(sortedJson).join(",")}]`;
-  const field = /* @__PURE__ */ __name((key) => `${JSON.stringify(key)}:${sortedJson(value[key])}`, "field");
-  return `{${Object.keys(value).sort().map(field).join(",")}}`;
-}
-__name(sortedJson, "sortedJson");
-function compress(state, view, offset) {
-  for (let index = 0; index < 16; index++) schedule[index] = view.getInt32(offset + index * 4);
-  for (let index = 16; index < 64; index++) {
-    const far = schedule[index - 15];
-    const near = schedule[index - 2];
-    const mixedFar = rotate(far, 7) ^ rotate(far, 18) ^ far >>> 3;
-    const mixedNear = rotate(near, 17) ^ rotate(near, 19) ^ near >>> 10;
-    schedule[index] = schedule[index - 16] + mixedFar + schedule[index - 7] + mixedNear;
-  }
-  let [a, b, c, d, e, f, g, h] = state;
-  for (let index = 0; index < 64; index++) {
-    const choice = (rotate(e, 6) ^ rotate(e, 11) ^ rotate(e, 25)) + (e & f ^ ~e & g);
-    const majority = (rotate(a, 2) ^ rotate(a, 13) ^ rotate(a, 22)) + (a & b ^ a & c ^ b & c);
-    const sum = h + choice + ROUND_CONSTANTS[index] + schedule[index];
-    h = g;
-    g = f;
-    f = e;
-    e = d + sum | 0;
-    d = c;
-    c = b;
-    b = a;
-    a = sum + majority | 0;
-  }
-  for (const [index, word] of [a, b, c, d, e, f, g, h].entries()) state[index] += word;
-}
-__name(compress, "compress");
-function rotate(word, bits) {
-  return word >>> bits | word << 32 - bits;
-}
-__name(rotate, "rotate");
-function primes(count) {
-  const found = [];
-  for (let number = 2; found.length < count; number++)
-    if (found.every((prime) => number % prime !== 0)) found.push(number);
-  return found;
-}
-__name(primes, "primes");
-function fractionOfRoot(number, degree) {
-  const scaled = BigInt(number) << 32n * degree;
-  let root = 0n;
-  for (let bit = 1n << 35n; bit > 0n; bit >>= 1n) if ((root | bit) ** degree <= scaled) root |= bit;
-  return Number(BigInt.asIntN(32, root));
-}
-__name(fractionOfRoot, "fractionOfRoot");
 
 // src/functions/forks.js
 function runAll(parent, { name, key, codes }, concurrency) {
@@ -3413,14 +3439,15 @@ async function runStep(branch, { name, work, args }, options) {
     throw misuse(`the step ${name} needs a function, as in \`flow.step(name, send, [user])\``);
   const policy = policyOf(name, options);
   const { secrets } = branch.execution.host;
-  const digest = args.length > 0 ? digestOf(throughJson(args, `the list of arguments of ${name}`), secrets) : void 0;
+  const content = args.length > 0 ? throughJson(args, `the list of arguments of ${name}`) : void 0;
   const call = (
     /** @type {const} */
     {
       name,
       kind: "step",
       key: options.key,
-      digest,
+      digest: content && digestOf(content, secrets),
+      content,
       hasEffects: options.effects
     }
   );
@@ -3663,7 +3690,7 @@ var Flow = class _Flow {
     if (kindOf(value) !== "Object") throw misuse(`the input of the call ${name} must be an object`);
     const digest = digestOf(value, this.#branch.execution.host.secrets);
     const entry = await this.#branch.record(
-      { name, kind: "call", key, digest },
+      { name, kind: "call", key, digest, content: value },
       (write) => write({ state: "waiting", name, value })
     );
     return entry.value ?? null;
@@ -3679,8 +3706,9 @@ var Flow = class _Flow {
       throw misuse("a question needs a prompt, as in `flow.ask({ prompt })`");
     const { key, timeout, ...content } = asked;
     if (timeout !== void 0) asked.timeout = millisOf(timeout, "the timeout of the question");
+    const digest = digestOf(content, this.#branch.execution.host.secrets);
     const entry = await this.#branch.record(
-      { name: "ask", kind: "ask", key, digest: digestOf(content, this.#branch.execution.host.secrets) },
+      { name: "ask", kind: "ask", key, digest, content },
       (write) => write({ state: "waiting", question: asked })
     );
     return { timedOut: false, ...entry.value };
@@ -3762,6 +3790,7 @@ __name(cancelledRaces, "cancelledRaces");
 
 // src/functions/journal.js
 var BATCH_BYTES_MAX = WRITE_BYTES_MAX - 128 * 1024;
+var LOST_RESULTS = ["INVALID_OUTPUT", "RESULT_TOO_LARGE"];
 var Journal = class {
   static {
     __name(this, "Journal");
@@ -3807,7 +3836,16 @@ var Journal = class {
     this.inherited = this.seen;
     const isRepeated = repeatedAfterRetry(earlier);
     for (const entry of earlier)
-      if (this.last(entry.key) === entry && isRepeated(entry)) this.#lastByKey.delete(entry.key);
+      if (this.last(entry.key) === entry && isRepeated(entry) && !this.hasLostResult(entry.key))
+        this.#lastByKey.delete(entry.key);
+  }
+  /**
+   * Whether a step has had its effects, and has failed only because its result could not be recorded.
+   * @param {string} key
+   */
+  hasLostResult(key) {
+    const { kind, error } = this.last(key) ?? {};
+    return kind === "step" && this.begun.has(key) && LOST_RESULTS.includes(error?.code ?? "");
   }
   /** Whether a write is due or in flight. */
   get isWriting() {
@@ -4613,9 +4651,12 @@ var Execution = class {
     if (!error || Object.values(noVerdictOf(error)).some(Boolean)) return thrown;
     const { code, retryable } = error;
     const isKept = error instanceof StepError && this.keptFailures.includes(error.key);
-    const key = isKept ? error.key : this.keptFailures.at(-1);
-    const reason = `The retry has not repeated ${key}, because the function has recorded further steps after that failure`;
-    const message = `${error.message}. ${reason}: use \`orc runs rerun\`, which begins with an empty journal`;
+    const key = isKept ? error.key : (
+      /** @type {string} */
+      this.keptFailures.at(-1)
+    );
+    const reason = this.journal.hasLostResult(key) ? "it has had its effects: let the function catch this error, and retry again" : "the function has recorded further steps after that failure: use `orc runs rerun`, which begins with an empty journal";
+    const message = `${error.message}. The retry has not repeated ${key}, because ${reason}`;
     if (isKept) return new StepError(error.key, { code, message });
     const isReplaced = this.journal.lastEntries().every(({ earlier }) => earlier);
     return isReplaced ? new TaskError(code, message, { retryable, cause: thrown }) : thrown;
@@ -5836,6 +5877,9 @@ var Attempt = class {
     this.#cancelGrace = cancelGrace;
     this.#log = new AttemptLog(outlet, this.ref);
   }
+  get isRunning() {
+    return !this.#isOver;
+  }
   /**
    * @param {TaskHandler} handler
    * @param {NodeMessage} order
@@ -6383,7 +6427,8 @@ var PollLink = class {
     const { receive } = this.#options;
     if (type === "ack" || type === "nack") receive({ type: "settled", messageId, token, stale: true });
     if (type !== "complete" && type !== "fail") return;
-    if (isRefusal(error) && !isFromProxy(error)) this.#answer("refused", taskId, token);
+    const isAboutResult = isRefusal(error) && !isFromProxy(error) && !hasCode(error, "UNAUTHENTICATED");
+    if (isAboutResult) this.#answer("refused", taskId, token);
     else receive({ type: "retry", taskId, token, retryAfter: RESEND_PAUSE2 });
   }
   /**
@@ -6941,10 +6986,12 @@ var Worker = class {
   }
   /**
    * Whether connecting again cannot help. Before the first session, a strange answer means a wrong address.
-   * After it, the refusal of a proxy is an outage.
+   * After it, the refusal of a proxy is an outage. So is the end of the token while an attempt runs.
    * @param {unknown} error
    */
   #isFinal(error) {
+    const lacksToken = error instanceof OrcError && error.status === 401;
+    if (lacksToken && [...this.#attempts.values()].some((attempt) => attempt.isRunning)) return false;
     const isStrange = !(error instanceof OrcError) || hasCode(error, "DECODE");
     return this.#hasHadSession ? isRefusal(error) && !isFromProxy(error) : isRefusal(error) || isStrange;
   }

@@ -16,6 +16,10 @@ export type Call = {
      */
     key?: string;
     digest?: string;
+    /**
+     * The value from which the digest was made.
+     */
+    content?: unknown;
     hasEffects?: boolean;
     /**
      * The call also happens in a function that has yet to throw its cancellation.
@@ -36,6 +40,7 @@ export type Writer = (content: Omit<NewEntry, 'key' | 'kind' | 'begunAfter'>) =>
  * @property {EntryKind | 'fork'} kind A fork of `all` or `map` has no entry.
  * @property {string} [key] The explicit key.
  * @property {string} [digest]
+ * @property {unknown} [content] The value from which the digest was made.
  * @property {boolean} [hasEffects]
  * @property {boolean} [ignoresStop] The call also happens in a function that has yet to throw its cancellation.
  */

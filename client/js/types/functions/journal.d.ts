@@ -40,6 +40,11 @@ export declare class Journal {
     constructor(host: Pick<Host, 'sync'>, signal: AbortSignal);
     /** Reads the whole journal, and forgets the entries that a retry of the run does again. */
     load(): Promise<void>;
+    /**
+     * Whether a step has had its effects, and has failed only because its result could not be recorded.
+     * @param {string} key
+     */
+    hasLostResult(key: string): boolean;
     /** Whether a write is due or in flight. */
     get isWriting(): boolean;
     /** @param {string} key */

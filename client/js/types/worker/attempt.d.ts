@@ -68,6 +68,7 @@ export declare class Attempt {
      * @param {number} cancelGrace
      */
     constructor(outlet: Outlet, { taskId, token }: NodeMessage, cancelGrace: number);
+    get isRunning(): boolean;
     /**
      * @param {TaskHandler} handler
      * @param {NodeMessage} order
