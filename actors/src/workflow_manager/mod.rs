@@ -30,7 +30,7 @@ use crate::{
     step_messages::{await_reply, recipient, request},
     supervision::{LeadershipChanged, Ping, Stop, every},
 };
-use plan::progress::{continued_block, continued_call, lost_journals};
+use plan::progress::{continued_block, continued_call, lost_journals, repeated_effects};
 
 /// The maximum number of concurrent evaluations. An evaluation spends most of its time waiting for its result
 /// to be committed.
@@ -350,6 +350,14 @@ async fn child(state: &dyn ReplicatedState, call: &WorkflowCall) -> Result<Evalu
         }
         if let Some(called) = start.body.as_deref()
             && let Ok(Some(failure)) = lost_journals(state.archive(), call.run, call.step, Some(called)).await
+        {
+            return Err(failure);
+        }
+    }
+    if state.rules() >= Rules::V7 {
+        let unknown = |why| Failure::new("REPEATS_EFFECTS", format!("the earlier run is unreadable: {why}"));
+        if let Some(failure) =
+            repeated_effects(state.archive(), call.run, call.step).await.map_err(unknown)?
         {
             return Err(failure);
         }

@@ -315,7 +315,7 @@ impl From<Rejection> for Refusal {
             Rejection::Outdated { .. } => Refusal::new(codes::CONCURRENCY_CONFLICT, detail)
                 .hint("to go back to the older run on purpose, add `?force=true`"),
             Rejection::OtherRetry { run } => Refusal::new(codes::INVALID_TRANSITION, detail).hint(format!(
-                "wait for {run}, and retry that run if it fails. `orc runs rerun` repeats steps on purpose"
+                "if {run} still exists, wait for it, and retry that run if it fails. `orc runs rerun` repeats steps on purpose"
             )),
             Rejection::GroupBusy { run, .. } => Refusal::new(codes::CONCURRENCY_CONFLICT, detail).hint(
                 format!("wait for {run}, or let the workflow queue: `concurrency: {{ onConflict: queue }}`"),

@@ -8,11 +8,12 @@ use std::{collections::BTreeSet, sync::Arc};
 use orc_actors::plan::{manual::was_undone, reuse::Start};
 use orc_api::codes;
 use orc_domain::{
-    Definition, RuleChange, Run, RunId, RunStatus, StepDef, StepIx, StepKind, StepStatus, Text,
+    Definition, Earlier, Rejection, Repeat, RuleChange, Run, RunId, RunStatus, StepDef, StepIx, StepKind,
+    StepStatus, Text,
 };
 use orc_workflow::definition::{is_function, is_handler};
 
-use super::effects::has_acted;
+use super::{effects::has_acted, relatives};
 use crate::{Gateway, http::problem::Refusal};
 
 const RETRIES_MAX: usize = 10_000;
@@ -30,7 +31,7 @@ impl Gateway {
             return Ok(None);
         }
         let mut is_exclusive = definition.all_steps().any(may_act) || has_journal(run);
-        let mut checked = self.with_retried_runs(run).await?;
+        let (mut checked, deleted) = self.with_retried_runs(run).await?;
         let mut open = Vec::from_iter(checked.iter().copied());
         let mut acted = None;
         while let Some(id) = open.pop() {
@@ -55,6 +56,9 @@ impl Gateway {
                 return Err(Refusal::new(codes::INVALID_TRANSITION, detail).hint("use `orc runs rerun`"));
             }
         }
+        if let Some(deleted) = deleted {
+            Box::pin(self.check_retries_of_deleted(run, deleted, is_exclusive)).await?;
+        }
         match acted {
             Some((other, step)) => Err(refusal(run, &other, &step)),
             None if is_exclusive => Ok(Some(checked)),
@@ -62,21 +66,50 @@ impl Gateway {
         }
     }
 
+    /// The links of a run end with it, so its other retries are searched among the runs of the workflow.
+    async fn check_retries_of_deleted(
+        &self,
+        run: &Run,
+        deleted: RunId,
+        is_exclusive: bool,
+    ) -> Result<(), Refusal> {
+        let mut known = BTreeSet::from([deleted]);
+        for other in relatives::of(&self.cluster, run).await? {
+            if !other
+                .earlier
+                .is_some_and(|earlier| earlier.how == Repeat::Retry && known.contains(&earlier.run))
+            {
+                continue;
+            }
+            known.insert(other.id);
+            if !other.status.is_terminal() && (is_exclusive || has_journal(&other)) {
+                return Err(Rejection::OtherRetry { run: other.id }.into());
+            }
+            if let Some(step) = self.own_effect(other.clone()).await? {
+                return Err(refusal(run, &other, &step));
+            }
+        }
+        Ok(())
+    }
+
     async fn retries_of(&self, run: RunId) -> Result<Vec<RunId>, Refusal> {
         Ok(self.cluster.reader().inspect(move |state| state.retries_of(run).to_vec()).await?)
     }
 
-    /// The run, and the chain of runs that it continues.
-    async fn with_retried_runs(&self, run: &Run) -> Result<BTreeSet<RunId>, Refusal> {
+    /// The run, and the chain of runs that it continues. Also the run before that chain, if it was deleted.
+    async fn with_retried_runs(&self, run: &Run) -> Result<(BTreeSet<RunId>, Option<RunId>), Refusal> {
         let (mut chain, mut last, mut earlier) = (BTreeSet::from([run.id]), run.id, run.earlier);
-        while let Some(id) = earlier.map(|earlier| earlier.run).filter(|_| chain.len() <= RETRIES_MAX) {
+        while let Some(Earlier { run: id, how: Repeat::Retry }) =
+            earlier.filter(|_| chain.len() <= RETRIES_MAX)
+        {
+            let Some(retried) = self.cluster.find_run(id).await? else { return Ok((chain, Some(id))) };
             if !self.retries_of(id).await?.contains(&last) {
                 break;
             }
             chain.insert(id);
-            (last, earlier) = (id, self.cluster.find_run(id).await?.and_then(|run| run.earlier));
+            (last, earlier) = (id, retried.earlier);
         }
-        Ok(chain)
+        Ok((chain, None))
     }
 
     /// A step with effects that `retry` has executed itself, at any depth, and has not rolled back.

@@ -16,6 +16,7 @@ use super::{
         order_tolerated_failures, steps_without_files,
     },
     journals::Journals,
+    manual::was_undone,
     reuse::{Start, carried, keeps_items, last_round, reusable_items, size_of, uncached_steps},
 };
 use crate::Archive;
@@ -355,6 +356,37 @@ async fn search_earlier_runs(
         (kept, earlier) = (run.kept.iter().any(|kept| kept.step == step_index), run.earlier);
     }
     Ok(EarlierChild::NeverStarted)
+}
+
+/// Fails a retried call that has to start over, if its earlier run has effects that were not rolled back.
+pub async fn repeated_effects(
+    archive: &dyn Archive,
+    run: RunId,
+    step_index: StepIx,
+) -> Result<Option<Failure>, PlanError> {
+    let mut open = Vec::from_iter(earlier_child(archive, run, step_index).await?);
+    while let Some(run) = open.pop() {
+        let definition = archive.find_definition(run.definition).await?;
+        let Some(definition) = definition.filter(|_| !was_undone(&run)) else { continue };
+        for ((place, def), step) in (0..).zip(definition.block(run.block)).zip(&run.steps) {
+            if has_completed_effects(archive, &run, &definition, place, false).await? {
+                let message = format!(
+                    "the called workflow cannot continue the run {}, because it, its inputs or its files have changed. A \
+                     new start would repeat the effects of its step `{}`: do that on purpose with `orc runs rerun`",
+                    run.id, def.id
+                );
+                return Ok(Some(Failure::new("REPEATS_EFFECTS", message)));
+            }
+            let child = match step.work.as_deref() {
+                Some(Work::Child(child)) => Some(*child),
+                _ => last_round(&run, place),
+            };
+            if let Some(child) = child {
+                open.extend(archive.find_run(child).await?);
+            }
+        }
+    }
+    Ok(None)
 }
 
 /// Fails a retried block or call that cannot continue its functions, because their journals were deleted with the

@@ -196,11 +196,13 @@ describe('functions on a node', BOUNDED, () => {
     broken.delete('mail');
     for (const id of [first, harmless])
       await assert.rejects(retry(id), { code: 'INVALID_TRANSITION', message: new RegExp(charged) });
+    await orc.request('DELETE', `/runs/${first}`);
+    await assert.rejects(retry(harmless), { code: 'INVALID_TRANSITION', message: new RegExp(charged) });
     await outputsOf(await retry(charged));
     assert.equal(charge.mock.callCount(), 1);
   });
 
-  it('a retry does not repeat the effects of a workflow in a call or an item', async (t) => {
+  it('a retry does not repeat the effects of a workflow in a call or an item, or of a changed one', async (t) => {
     const ship = t.mock.fn(() => ({}));
     await cluster.worker(t, {}, limited).task('ship', ship).start();
     const steps = [
@@ -219,6 +221,14 @@ describe('functions on a node', BOUNDED, () => {
       await assert.rejects(retry, { message: /would repeat step `ship`/ });
     }
     assert.equal(ship.mock.callCount(), 2);
+
+    const runId = await orc.runs.start({ name: 'caller', steps: [calls.shipping] });
+    await orc.runs.wait(runId, { timeout: 120_000 });
+    await orc.workflows.apply({ name: 'shipping', steps: steps.slice(0, 1) });
+    const retry = await orc.request('POST', `/runs/${runId}/retry`, { body: {} });
+    const { error } = await orc.runs.wait(retry.runId, { timeout: 120_000 });
+    assert.match(error.message, /would repeat the effects of its step `ship`/);
+    assert.equal(ship.mock.callCount(), 3);
   });
 
   it('`orc runs retry` repeats only the failed step', async (t) => {
