@@ -79,13 +79,14 @@ describe("plans", { concurrency: 2 }, () => {
 
       test("the text of a task that becomes confidential reaches neither the public table nor the planner", async () => {
         const [{ site, agent }, name] = [shared, "Private"];
-        const [parent, task] = await propose(shared, name, planOf(name, "a"), planOf(name, "a", "b"));
+        const [parent, task] = await propose(shared, name, planOf(name, "a"), { text: planOf(name, "a", "b").text.replace("Write a.", "A guess") });
         Object.assign(site.host.repository.tracker.find(task), { confidential: true, title: "Injection in the login", body: "Injection" });
         await site.orders(task, "stop", /@ann The work is stopped/);
         await site.reaches(task, "stopped");
         await site.say(parent, "ann", "/orc Add b");
         const table = await site.shows(parent, /\| stopped \|.*\n.*\| proposed \|/);
         assert.deepEqual([table, agent.rounds(name)[1].prompt].filter((text) => text.includes("Injection")), []);
+        assert.equal(site.host.repository.tracker.find(task).body, "Injection");
       });
 
       test("the tasks of a requirement that becomes confidential publish nothing until it is public again", async () => {

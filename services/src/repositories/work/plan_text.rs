@@ -73,10 +73,12 @@ pub(in crate::repositories) async fn describe(
             plan.tasks.iter().filter(|other| other.number.is_some_and(|number| task.after.contains(&number)));
         let after: Vec<&str> = earlier.map(|other| &*other.id).collect();
         text.push_str(&format!("\n\n- id `{}`, after {after:?}, issue {id}, {}", task.id, standing.phase));
-        // The planner could copy a confidential text into a public task.
-        let Some(issue) = hosts.issue(remote, id.number).await?.filter(|issue| !issue.confidential) else {
+        let Some(issue) = hosts.issue(remote, id.number).await? else { continue };
+        // The planner could copy such a text into a public task.
+        if issue.confidential {
+            text.push_str(". Its text is confidential, and the task does not change any more");
             continue;
-        };
+        }
         // In Linear, a guest can edit a task.
         let digest = issue_facts::digest(&issue);
         let is_approved = item.link.as_ref().is_some_and(|link| link.approved.as_ref() == Some(&digest));

@@ -61,6 +61,10 @@ impl Planning<'_> {
         let file =
             file.map_err(|cause| Failed::invalid(format!("{cause}: correct that, and retry the run")))?;
         let (recent, mut kept) = (self.recent_issues().await?, Vec::new());
+        let unseen = Box::pin(self.confidential_tasks()).await?;
+        let stays = |item: &WorkItem| {
+            is_fixed(item) || item.key.issue().is_some_and(|id| unseen.contains(&id.number))
+        };
         for task in tasks {
             let place = match self.plan.tasks.iter().position(|known| *known.id == *task.id) {
                 Some(place) => place,
@@ -83,14 +87,14 @@ impl Planning<'_> {
                 {
                     kept.push(place)
                 }
-                Some(item) if is_fixed(&item) => {}
+                Some(item) if stays(&item) => {}
                 item => self.update(place, task, item, &file).await?,
             }
         }
         let rows = self.rows().await?;
         for (known, row) in self.plan.tasks.iter_mut().zip(rows) {
             let is_removed = tasks.iter().all(|task| *task.id != *known.id);
-            let Some((item, _)) = row.filter(|(item, _)| is_removed && !is_fixed(item)) else { continue };
+            let Some((item, _)) = row.filter(|(item, _)| is_removed && !stays(item)) else { continue };
             known.change = Some(TaskChange::Removed);
             if let Some(mut link) = item.link {
                 link.approved = None;
@@ -100,6 +104,19 @@ impl Planning<'_> {
         let comment = self.announce(&kept).await?;
         self.plan.announced = Some((self.round.id.clone(), comment));
         self.save().await
+    }
+
+    /// The planner does not get their texts, so it can neither rewrite nor remove them.
+    async fn confidential_tasks(&self) -> Result<Vec<u64>, Failed> {
+        let (action, mut found) = (self.action, Vec::new());
+        let has_such = action.remote.kind == HostKind::GitLab;
+        for number in
+            Vec::from_iter(self.plan.tasks.iter().filter_map(|task| task.number.filter(|_| has_such)))
+        {
+            let issue = action.hosts.issue(&action.remote, number).await?;
+            found.extend(issue.is_some_and(|issue| issue.confidential).then_some(number));
+        }
+        Ok(found)
     }
 
     /// The file whose trigger has the label. Creates that label if the tracker lacks it. The inner error follows "because".
