@@ -2,7 +2,7 @@
 //! its marker. Such a process, as `sudo` starts it, is recognized only by its group once its parent has ended.
 //!
 //! An attempt may have a *record*, a file that outlasts its worker. The worker and the watchdog append one line for each
-//! group: the id of the boot, the id of the group, and the start of one member. The next worker waits for these groups.
+//! group: the id of the boot, the id of the group, and the start of its leader. The next worker waits for these groups.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -38,7 +38,7 @@ pub(super) struct Groups {
 
 struct Group {
     id: Pid,
-    /// When a member started, in clock ticks. A younger process with the group's id leads another group.
+    /// When its leader started, in clock ticks. A younger process with the group's id leads another group.
     existed_at: u64,
 }
 

@@ -154,7 +154,9 @@ fn numbers(processes: &HashSet<Pid>) -> Vec<i32> {
 /// beginning of their marker.
 pub(crate) async fn end_left(attempt: &str, record: &Path) {
     let marker = format!("{MARKER}={attempt}.").into_bytes();
-    let mut groups = Groups::new(Some(record.to_owned()));
+    // The record of a repeatable job is empty, and stays so.
+    let has_groups = fs::metadata(record).is_ok_and(|file| file.len() > 0);
+    let mut groups = Groups::new(has_groups.then(|| record.to_owned()));
     let mut round = 0_u32;
     loop {
         let all = Process::all();

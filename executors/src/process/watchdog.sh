@@ -24,7 +24,7 @@ while [ "$marker" ] && [ "$members" != "$known" ]; do
     [ "$belongs" ] || continue
     if kill -s STOP "$pid"; then
       members="$members$pid "
-    elif [ -f "$record" ]; then
+    elif [ -f "$record" ] && [ "$3" = "$pid" ]; then
       echo "$boot $3 ${20}" >>"$record"
     fi
   done
