@@ -1,6 +1,7 @@
 // Real workers and scripts through an outage of the cluster, and through a kill of the worker.
 
 import assert from "node:assert/strict";
+import { execSync } from "node:child_process";
 import {
   chmodSync,
   copyFileSync,
@@ -302,11 +303,19 @@ describe("a process of another user keeps the group of its deployment", { skip: 
   }
 
   test("but the cancellation of a job without effects does not wait for it", async (t) => {
-    const { cluster, start, HOME, target, openGate, startWorker } = await startSiteWithSudo(t);
+    const { cluster, HOME, target, openGate, startWorker } = await startSiteWithSudo(t);
     const lines = () => readFileSync(target, "utf8");
     startWorker();
-    const runId = await start({ steps: [{ run: `cd ${HOME}; ${sudo} & sleep 300`, workspace: true, cancelGrace: "1s" }] });
+    const [cwd, steps] = [temporaryFolder(), [{ run: `cd ${HOME}; ${sudo} & sleep 300`, cancelGrace: "1s" }]];
+    mkdirSync(`${cwd}/.orc`);
+    writeFileSync(`${cwd}/.orc/test.yaml`, JSON.stringify({ name: "Test", steps }));
+    execSync("chown -R 61235 .", { cwd });
+    const commit = "git init -q && git add . && git -c user.name=Test -c user.email=test@example.test commit -qm Start";
+    const args = [...asUser("61235"), "sh", "-c", `${commit} && ${HOME}/orc run .orc/test.yaml`];
+    const command = startProgram(t, "setpriv", args, { env: { ...cluster.env, HOME }, cwd });
+    assert.equal(await command.exited, 0, command.output);
     await eventually("the server has begun", lines);
+    const [{ id: runId }] = (await cluster.call("GET", "/runs")).items;
     await cluster.call("POST", `/runs/${runId}/cancel`, {});
     assert.equal((await cluster.ended(runId)).status, "cancelled");
     assert.doesNotMatch((await cluster.orc(["logs", runId])).output, /cannot kill/);
